@@ -356,6 +356,13 @@ has_surge if {
 	not within_tolerance(arrival_rate / (serving * planned_rate))
 }
 
+# The caller's calls have passed that test, so a callee with few calls need not pass it again.
+has_surge if {
+	input.arrivals.caller
+	arrival_rate > serving * planned_rate
+	not within_tolerance(arrival_rate / (serving * planned_rate))
+}
+
 # Failed calls come back as retries, and input.capacity.rate leaves them out. A plain goal
 # gets no steps, so its failed calls must count while only more replicas can end them.
 may_have_enough if input.capacity.has_free_workers
@@ -418,11 +425,18 @@ limit_text := sprintf("a measured limit of %v", [short(limit)]) if input.capacit
 
 else := sprintf("concurrency %v", [limit])
 
-rate_text := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rate > 1.05 * input.capacity.rate
+# Returns true if `rate` is that of the calls which a caller holds back.
+is_on_its_way(rate) if rate == input.arrivals.expected_rate
+
+rate_text := sprintf("%v calls/s with those that wait at %s", [short(call_rate), input.arrivals.caller]) if is_on_its_way(call_rate)
+
+else := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rate > 1.05 * input.capacity.rate
 
 else := sprintf("%v calls/s", [short(call_rate)])
 
-arrival_text := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == input.arrivals.rate
+arrival_text := sprintf("%v calls/s are on their way from %s", [short(arrival_rate), input.arrivals.caller]) if is_on_its_way(arrival_rate)
+
+else := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == input.arrivals.rate
 
 else := sprintf("%v calls/s arrive with the work of %v", [short(input.arrivals.rate), short(arrival_rate)])
 
@@ -454,6 +468,10 @@ symptom_texts := {
 	"stalled_scrapes": "scrapes of running replicas time out",
 }
 
+symptom_text := sprintf("%s because of %s", [symptom_texts[input.capacity.symptom], input.capacity.waits_for]) if input.capacity.waits_for
+
+else := symptom_texts[input.capacity.symptom]
+
 response := sprintf("the next step is %v replicas", [desired_replicas]) if {
 	recommendations.step == desired_replicas
 	desired_replicas > input.current_replicas
@@ -468,9 +486,9 @@ else := "the size is kept, because no call waits for a replica" if {
 
 else := "the policy proposes no scale-in" if desired_replicas <= input.current_replicas
 
-reasons contains sprintf("%s, so %s", [symptom_texts[input.capacity.symptom], response]) if holds.symptom
+reasons contains sprintf("%s, so %s", [symptom_text, response]) if holds.symptom
 
-reasons contains symptom_texts[input.capacity.symptom] if {
+reasons contains symptom_text if {
 	holds.symptom
 	not response
 }
@@ -535,9 +553,9 @@ else := "the fault has ended, so the replicas that were added against it can go"
 
 else := "the size does not follow the load, because the target states neither concurrency nor a goal in metrics" if "unknown_limit" in winners
 
-else := sprintf("%s, so the last scale-in is undone", [symptom_texts[input.capacity.symptom]]) if "undo" in winners
+else := sprintf("%s, so the last scale-in is undone", [symptom_text]) if "undo" in winners
 
-else := sprintf("%s, so the next step is %s", [symptom_texts[input.capacity.symptom], size_text]) if {
+else := sprintf("%s, so the next step is %s", [symptom_text, size_text]) if {
 	"step" in winners
 	desired_replicas > current
 }
@@ -550,4 +568,4 @@ else := sprintf("the policy keeps %s while none is ready", [size_text]) if holds
 
 else := sprintf("the policy keeps %s while a gauge shows waiting work", [size_text]) if holds.backlog
 
-else := sprintf("the policy keeps %s while %s", [size_text, symptom_texts[input.capacity.symptom]]) if holds.symptom
+else := sprintf("the policy keeps %s while %s", [size_text, symptom_text]) if holds.symptom

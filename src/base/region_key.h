@@ -42,6 +42,13 @@ region_key_scope(struct str key)
 	return space.len == 0 ? region : str_from(key.p, region.len + 1 + space.len);
 }
 
+/* Returns true for REGION/NAMESPACE/circuit/NAME, and false for the key of a target. */
+static inline bool
+region_key_is_circuit(struct str key)
+{
+	return str_eq_c(region_key_namespace(region_key_name(key)), "circuit");
+}
+
 /* Writes REGION/ID to `buffer`, or only the ID if `region` is empty, and returns it. */
 static inline struct str
 agent_key_write(char buffer[AGENT_KEY_BYTES], struct str region, struct str id)

@@ -87,6 +87,14 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/forecast/forecaster.c \
 	src/decision/forecast/internal.h \
 	src/decision/forecast/load_model.c \
+	src/decision/graph/call_graph.c \
+	src/decision/graph/call_graph.h \
+	src/decision/graph/edge_state.def \
+	src/decision/graph/excess.c \
+	src/decision/graph/internal.h \
+	src/decision/graph/ratio.c \
+	src/decision/graph/topology.c \
+	src/decision/graph/trouble.c \
 	src/decision/guards/burst.c \
 	src/decision/guards/burst.h \
 	src/decision/guards/capacity_guards.c \

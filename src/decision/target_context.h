@@ -68,6 +68,9 @@ struct target_ctx { /* The context of one target at one tick. */
 	bool has_sparse_latencies; /* Agents report them only every few seconds, as from scrapes. */
 	struct window_arrivals arrivals;
 	struct window_work work; /* In a surge of calls. */
+	bool piles_up; /* The additional calls of that surge wait. */
+	struct graph_input graph;
+	struct str open_circuit; /* The key of a circuit that explains failed calls, or "". */
 	bool has_gauge_surge; /* The windows have a gauge at its level of the last two seconds. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
@@ -88,6 +91,13 @@ target_parsed_input(struct target_ctx *target)
 	if (!target->parsed.known)
 		row_input_read(target->input, &target->parsed);
 	return &target->parsed;
+}
+
+/* Returns a key of the graph's input as a value that outlives the graph, or undefined for "". */
+static inline struct value
+target_copy_key(const struct target_ctx *d, struct str key)
+{
+	return key.len == 0 ? VALUE_UNDEF : value_copy(d->object.arena, value_string(key));
 }
 
 /* Returns true if a metric falls as replicas are added. */

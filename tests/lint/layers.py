@@ -47,8 +47,8 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
-    "decision": ". settings breaker memory policy evidence capacity forecast need limits guards "
-    "circuit target pipeline driver rollout report backtest sim",
+    "decision": ". settings breaker memory policy evidence capacity graph forecast need limits "
+    "guards circuit target pipeline driver rollout report backtest sim",
     "storage": "kv raft state history",
     "controller": "config runtime replica rpc windows agents bundles rollout "
     "evaluator health notify handlers dashboard server .",
@@ -131,6 +131,8 @@ PUBLIC_HEADERS = {
         "decision/report/report.h",
         "decision/guards/guard.def",
         "decision/limits/limit.def",
+        "decision/graph/call_graph.h",
+        "decision/graph/edge_state.def",
         "decision/capacity/capacity.h",
         "decision/capacity/symptom.def",
         "decision/limits/group_budget.h",

@@ -14,7 +14,7 @@ enum spec_type {
 	SPEC_TEXT, /* Of 1 to `max` bytes; any string if `max` is 0. */
 	SPEC_NAME, /* A NAME_ID. */
 	SPEC_CHOICE,
-	SPEC_CIRCUIT_KEY,
+	SPEC_OBJECT_KEY,
 	SPEC_LABELS, /* A map of `min` to `max` strings. */
 	SPEC_OBJECT, /* A map of anything. */
 	SPEC_SETTINGS, /* A map that policy_check_spec() validates. */

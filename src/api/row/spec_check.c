@@ -343,13 +343,13 @@ spec_duration(struct value v, int64_t unit_ns)
 }
 
 static bool
-is_circuit_key(struct str key)
+is_object_key(struct str key)
 {
 	for (int i = 0; i < 3; i++) {
 		ptrdiff_t slash = str_find(key, STR("/"), 0);
 		struct str part = str_from(key.p, slash < 0 ? 0 : (size_t)slash);
 
-		if (!name_is_valid(NAME_ID, part) || (i == 2 && !str_eq_c(part, "circuit")))
+		if (!name_is_valid(NAME_ID, part))
 			return false;
 		key = str_from(key.p + part.len + 1, key.len - part.len - 1);
 	}
@@ -415,10 +415,11 @@ check_string(const struct spec_field *f, const char *at, struct value v, struct 
 		return wrong_type(at, "a string", v, diag);
 	if (f->type == SPEC_NAME)
 		return name_check(NAME_ID, value_str(v), at, diag);
-	if (f->type == SPEC_CIRCUIT_KEY && !is_circuit_key(value_str(v)))
+	if (f->type == SPEC_OBJECT_KEY && !is_object_key(value_str(v)))
 		return err_set(diag, ERR_INVAL,
-		    "%s: expected a circuit's key, REGION/NAMESPACE/circuit/NAME, got " STR_FMT, at,
-		    STR_ARG(value_str(v)));
+		    "%s: expected the key of a target, REGION/NAMESPACE/KIND/NAME, or of a circuit, "
+		    "REGION/NAMESPACE/circuit/NAME, got " STR_FMT,
+		    at, STR_ARG(value_str(v)));
 	return f->max == 0 || (v.len != 0 && v.len <= f->max) ?
 	    OK :
 	    err_set(diag, ERR_INVAL, "%s: expected a string of 1 to %.0f bytes", at, f->max);
@@ -459,7 +460,7 @@ check_type(const struct spec_field *f, const char *at, struct value v, struct di
 		return duration_read(v, at, f->unit_ns, (int64_t)f->min, (int64_t)f->max, &n, diag);
 	case SPEC_TEXT:
 	case SPEC_NAME:
-	case SPEC_CIRCUIT_KEY:
+	case SPEC_OBJECT_KEY:
 		return check_string(f, at, v, diag);
 	case SPEC_CHOICE:
 		return check_choice(f, at, v, diag);

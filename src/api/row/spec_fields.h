@@ -72,8 +72,12 @@
 	    IS_MAP(group_fields)) \
 	FIELD(hook_timeout, ANY, "timeout of the scale hook (default: 30s)", \
 	    IS_DURATION(NS_PER_MS, 100, 600000)) \
-	FIELD(depends_on, ANY, "keys of the circuits that the target depends on", IS(CIRCUIT_KEY), \
-	    .max_items = 32)
+	FIELD(depends_on, ANY, "keys of the targets and circuits that the target calls", \
+	    IS(OBJECT_KEY), .max_items = 32) \
+	FIELD(caller_namespaces, ANY, \
+	    "other namespaces whose targets may pass their surges to this one, and see its " \
+	    "trouble, through depends_on", \
+	    IS(NAME), .max_items = 256)
 
 #define SPEC_CIRCUIT_FIELDS(FIELD) \
 	SPEC_COMMON_FIELDS(FIELD) \

@@ -28,7 +28,7 @@ static const struct {
 	[SPEC_TEXT] = { STRING, NULL, "maxLength" },
 	[SPEC_NAME] = { STRING ", \"pattern\": \"^" NAME "$\"" },
 	[SPEC_CHOICE] = { STRING },
-	[SPEC_CIRCUIT_KEY] = { STRING ", \"pattern\": \"^(" NAME "/){2}circuit/" NAME "$\"" },
+	[SPEC_OBJECT_KEY] = { STRING ", \"pattern\": \"^(" NAME "/){3}" NAME "$\"" },
 	[SPEC_LABELS] = { MAP_OF "{" STRING "}", "minProperties", "maxProperties" },
 	[SPEC_OBJECT] = { "\"type\": \"object\"" },
 	[SPEC_SETTINGS] = { MAP_OF "false" },

@@ -212,6 +212,7 @@ struct walk {
 	enum row_object kind;
 	struct tick tick;
 	struct group_budgets groups;
+	struct call_graph_builder *graph; /* only while subscribing */
 	struct str last_key; /* of the last target that this slice visited */
 	bool stop; /* the slice has ended */
 	enum err e; /* of reading the circuits */
@@ -294,6 +295,28 @@ read_intervals(struct tick_job *job, struct str key)
 	return sums;
 }
 
+/* Evaluates the target of `outcome`. Needs the windows' mutex. */
+static void
+evaluate_target(struct walk *walk, struct value row, struct arena *arena,
+    struct tick_outcome *outcome)
+{
+	struct tick_job *job = walk->job;
+	struct call_graph *graph = windows_call_graph(job->evaluator->windows);
+	struct pipeline_observed *observed = &outcome->observed;
+
+	*observed = windows_get_observed(job->evaluator->windows, outcome->key);
+	observed->woken = job->woken.n != 0 && !job->is_polled;
+	if (job->is_event)
+		observed->graph = call_graph_input(graph, outcome->key, true);
+	if (tick_job_is_tick(job)) {
+		observed->own_size = rollup_recorder_own_size(&job->evaluator->recorder,
+		    outcome->key);
+		outcome->graph = call_graph_status(graph, outcome->key, job->arena);
+	}
+	pipeline_target(&walk->tick, row, observed, arena, &outcome->result);
+	call_graph_note(graph, outcome->key, job->is_event, &outcome->result);
+}
+
 /* Evaluates one object and returns the outcome, in the job's arena. `rollout`
  * is NULL if the tick has already compared the object with the candidate. */
 static struct tick_outcome
@@ -315,12 +338,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct 
 		pipeline_circuit(tick, row, arena, &outcome.result);
 		outcome.sums = read_intervals(job, key);
 	} else {
-		outcome.observed = windows_get_observed(job->evaluator->windows, key);
-		outcome.observed.woken = job->woken.n != 0 && !job->is_polled;
-		outcome.observed.own_size = !tick_job_is_tick(job) ?
-		    NULL :
-		    rollup_recorder_own_size(&job->evaluator->recorder, key);
-		pipeline_target(tick, row, &outcome.observed, arena, &outcome.result);
+		evaluate_target(walk, row, arena, &outcome);
 	}
 	if (rollout != NULL && rollout->analysis != NULL && tick_job_is_tick(job) &&
 	    !rollout_analysis_has_counted(rollout->analysis, tick))
@@ -741,6 +759,26 @@ decide_event(struct walk *walk, struct str key, struct arena *arena)
 		job->outcomes.n--;
 }
 
+/* Evaluates a target with a surge, and all targets of its call graph that have or expect one. Only
+ * this worker replaces the graph, so its keys stay valid without the mutex. */
+static void
+decide_with_callees(struct walk *walk, struct str key, struct arena *arena)
+{
+	struct windows *windows = walk->job->evaluator->windows;
+	struct graph_walk rest;
+
+	windows_lock(windows);
+	if (call_graph_begin_surge(windows_call_graph(windows), key, walk->tick.tick_ns, &rest))
+		key = call_graph_next_surge(windows_call_graph(windows), walk->tick.windows, &rest);
+	windows_unlock(windows);
+	while (key.len != 0) {
+		decide_event(walk, key, arena);
+		windows_lock(windows);
+		key = call_graph_next_surge(windows_call_graph(windows), walk->tick.windows, &rest);
+		windows_unlock(windows);
+	}
+}
+
 /* Evaluates the targets that use the metrics of `key`, if those confirm a surge. */
 static void
 decide_surge(struct walk *walk, struct str key, struct arena *arena)
@@ -755,10 +793,10 @@ decide_surge(struct walk *walk, struct str key, struct arena *arena)
 	windows_unlock(evaluator->windows);
 	if (!has_surge)
 		return;
-	decide_event(walk, key, arena);
+	decide_with_callees(walk, key, arena);
 	for (size_t i = 0; i < evaluator->services.n; i++)
 		if (str_eq(evaluator->services.items[i].metric_key, key))
-			decide_event(walk, evaluator->services.items[i].key, arena);
+			decide_with_callees(walk, evaluator->services.items[i].key, arena);
 }
 
 static void
@@ -829,6 +867,9 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	tick->scratch = arena_new();
 	windows_lock(job->evaluator->windows);
 	window_store_tick(windows_store(job->evaluator->windows), clock_wall_ns() / NS_PER_S);
+	if (targets && is_tick)
+		call_graph_tick(windows_call_graph(job->evaluator->windows), tick->windows,
+		    tick->tick_ns);
 	windows_unlock(job->evaluator->windows);
 	if (job->is_event)
 		decide_events(&walk);
@@ -933,6 +974,7 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 	IGNORE_RESULT(get_namespace(walk->job, region, ref.key));
 	if (walk->kind == ROW_TARGET)
 		index_service(walk->job->evaluator, row);
+	call_graph_builder_add(walk->graph, walk->kind, row);
 	subscribe_policy(walk, region->policy, row, arena);
 	if (region->rollout.policy != NULL)
 		subscribe_policy(walk, region->rollout.policy, row, arena);
@@ -941,24 +983,33 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 static enum err
 subscribe_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 {
-	struct walk walk = { .job = job, .view = view, .kind = ROW_TARGET };
+	struct windows *windows = job->evaluator->windows;
+	struct walk walk = {
+		.job = job, .view = view, .kind = ROW_TARGET, .graph = call_graph_builder_new()
+	};
+	struct call_graph *graph;
 	enum err e;
 
 	arena_reset(job->evaluator->services_arena);
 	memset(&job->evaluator->services, 0, sizeof(job->evaluator->services));
-	windows_lock(job->evaluator->windows);
-	window_store_watch_begin(windows_store(job->evaluator->windows));
-	windows_unlock(job->evaluator->windows);
+	windows_lock(windows);
+	window_store_watch_begin(windows_store(windows));
+	windows_unlock(windows);
 	e = table_scan(view, STATE_TABLE_TARGET, subscribe_row, &walk, diag);
 	walk.kind = ROW_CIRCUIT;
 	if (e == OK)
 		e = table_scan(view, STATE_TABLE_CIRCUIT, subscribe_row, &walk, diag);
-	if (e != OK)
+	/* Only this worker changes the graph, so it may read the graph without the mutex. */
+	graph = call_graph_build(walk.graph, windows_call_graph(windows));
+	if (e != OK) {
+		call_graph_free(graph);
 		return e; /* the previous subscriptions remain */
+	}
 	regions_sweep(job);
-	windows_lock(job->evaluator->windows);
-	window_store_watch_end(windows_store(job->evaluator->windows));
-	windows_unlock(job->evaluator->windows);
+	windows_lock(windows);
+	window_store_watch_end(windows_store(windows));
+	windows_set_call_graph(windows, graph);
+	windows_unlock(windows);
 	return OK;
 }
 

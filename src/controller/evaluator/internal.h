@@ -21,6 +21,7 @@ struct tick_outcome {
 	struct str package; /* for the decision log, such as "scaling" */
 	const struct metric_sums *sums; /* a circuit's last STATUS_INTERVALS intervals */
 	struct pipeline_observed observed; /* only for targets */
+	struct call_graph_status graph; /* only for targets at a tick */
 	struct tick_result result;
 	struct policy_active
 	    active; /* the deciding version; only the worker may use its pointers */

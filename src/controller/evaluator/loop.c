@@ -60,6 +60,7 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		    &outcome->observed);
 		status_cache_update_target(evaluator->status_cache, outcome->key, tick_s, result,
 		    &outcome->observed);
+		status_cache_update_graph(evaluator->status_cache, outcome->key, &outcome->graph);
 	}
 	rules = &status_cache_find(evaluator->status_cache, outcome->key)->facts.rules;
 	rules->version = outcome->active.version;

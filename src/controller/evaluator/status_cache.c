@@ -157,6 +157,7 @@ object_drop(struct status_cache *cache, struct status_object *object)
 	chart_series_clear(&object->forecast);
 	mem_free(object->signals_detail);
 	vec_fini(&object->steps);
+	mem_free(object->graph_memory);
 	mem_free(object->key);
 	mem_free(object);
 	cache->unsorted = true;
@@ -390,6 +391,34 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 		.guard = result->guard == NULL ? "" : result->guard });
 	plot_target(cache, object, tick_s, result->input);
 	object->tick_s = tick_s;
+}
+
+void
+status_cache_update_graph(struct status_cache *cache, struct str key,
+    const struct call_graph_status *graph)
+{
+	struct status_object *object = get_object(cache, ROW_TARGET, key);
+	size_t size = graph->n_edges * sizeof(*graph->edges);
+	struct call_edge *edges;
+	char *text;
+
+	for (size_t i = 0; i < graph->n_edges; i++)
+		size += graph->edges[i].callee.len + 1;
+	mem_free(object->graph_memory);
+	object->graph_memory = edges = size == 0 ? NULL : mem_zalloc(size);
+	object->graph = (struct call_graph_status){
+		.edges = edges, .n_edges = graph->n_edges, .is_in_trouble = graph->is_in_trouble
+	};
+	if (edges == NULL)
+		return;
+	text = (char *)(edges + graph->n_edges);
+	for (size_t i = 0; i < graph->n_edges; i++) {
+		edges[i] = graph->edges[i];
+		edges[i].callee.p = memcpy(text, edges[i].callee.p, edges[i].callee.len);
+		text += edges[i].callee.len + 1;
+		if (str_eq(edges[i].callee, graph->waits_for))
+			object->graph.waits_for = edges[i].callee;
+	}
 }
 
 void

@@ -44,6 +44,8 @@ struct status_object {
 	int64_t tick_s; /* of the last tick */
 	struct tick_facts facts; /* of that tick */
 	struct sizing sizing; /* targets only */
+	struct call_graph_status graph; /* targets only */
+	void *graph_memory; /* owns the edges of `graph`, and their keys */
 	const char *alert; /* label of its worst problem, or ""; set by the health model */
 	const char *signals; /* as in wire_target_health; static, or NULL */
 	char *signals_detail; /* NULL if they are available */
@@ -69,6 +71,9 @@ void status_cache_free(struct status_cache *cache);
 /* Records the result of a target's tick. */
 void status_cache_update_target(struct status_cache *cache, struct str key, int64_t tick_s,
     const struct tick_result *result, const struct pipeline_observed *observed);
+/* Records a copy of the target's place in the call graph. Call it after the target's result. */
+void status_cache_update_graph(struct status_cache *cache, struct str key,
+    const struct call_graph_status *graph);
 /* Records the result of a circuit's tick. `sums` has the last STATUS_INTERVALS whole
  * 10-second intervals, newest first. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t tick_s,

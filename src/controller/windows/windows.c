@@ -19,6 +19,7 @@ struct windows {
 	struct window_store *store;
 	struct map observed; /* target key -> struct observed_replicas */
 	struct forecasters forecasters;
+	struct call_graph *graph;
 };
 
 struct windows *
@@ -29,6 +30,7 @@ windows_new(const struct runtime *rt, struct replica *replica)
 	windows->rt = rt;
 	MUST(pthread_mutex_init(&windows->mutex, NULL) == 0);
 	windows->store = window_store_new();
+	windows->graph = call_graph_build(call_graph_builder_new(), NULL);
 	windows->blocks = block_store_open(rt, replica, windows, &windows->counts);
 	return windows;
 }
@@ -39,6 +41,7 @@ windows_free(struct windows *windows)
 	observed_replicas_expire(&windows->observed, INT64_MAX);
 	map_fini(&windows->observed);
 	forecasters_sweep(&windows->forecasters, 0);
+	call_graph_free(windows->graph);
 	mem_free(windows->blocks);
 	window_store_free(windows->store);
 	MUST(pthread_mutex_destroy(&windows->mutex) == 0);
@@ -95,7 +98,21 @@ windows_get_observed(const struct windows *windows, struct str key)
 	struct pipeline_observed observed = observed_replicas_get(&windows->observed, key);
 
 	observed.forecaster = forecasters_get(&windows->forecasters, key);
+	observed.graph = call_graph_input(windows->graph, key, false);
 	return observed;
+}
+
+struct call_graph *
+windows_call_graph(const struct windows *windows)
+{
+	return windows->graph;
+}
+
+void
+windows_set_call_graph(struct windows *windows, struct call_graph *graph)
+{
+	call_graph_free(windows->graph);
+	windows->graph = graph;
 }
 
 struct forecasters *

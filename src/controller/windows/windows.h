@@ -52,9 +52,15 @@ void windows_set_samples(struct windows *windows, struct str agent, struct value
 /* Returns the forecasters, which may be accessed only with the mutex held. */
 struct forecasters *windows_forecasters(struct windows *windows);
 
-/* Returns the replica count that the target's actuator last reported, and the
- * target's forecaster and samples, which are valid only until the mutex is released. Needs
- * the mutex. */
+/* Returns the call graph, which may be accessed only with the mutex held. */
+struct call_graph *windows_call_graph(const struct windows *windows);
+
+/* Replaces the call graph, and takes ownership of `graph`. Needs the mutex. */
+void windows_set_call_graph(struct windows *windows, struct call_graph *graph);
+
+/* Returns the replica count that the target's actuator last reported, and the target's
+ * forecaster, samples and input from the call graph, which are valid only until the mutex is
+ * released. Needs the mutex. */
 struct pipeline_observed windows_get_observed(const struct windows *windows, struct str key);
 
 /* Receives the key of a target at zero replicas that has just had a request. */

@@ -248,6 +248,9 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	/* The symptom has not followed the size, so it may have any cause. */
 	if (rule_acts(CONTROL_RULE_LIMIT_NEEDS_CURE, !was_cured))
 		return (struct measurement){ 0 };
+	/* The workers were full of calls that waited for a callee. */
+	if (rule_acts(CONTROL_RULE_EXPLAINED_LIMIT, record->is_explained))
+		return (struct measurement){ 0 };
 	/* The statement explains the symptom, or nothing refutes it yet. */
 	if (rule_acts(CONTROL_RULE_LIMIT_WITHIN_PLAN, was_above_plan) ||
 	    rule_acts(CONTROL_RULE_LIMIT_NEEDS_BASELINE, is_premature))
@@ -352,12 +355,13 @@ begin_episode(struct capacity *c, const struct observation *o, const struct fore
 }
 
 static void
-record_symptom(struct capacity *c, const struct observation *o)
+record_symptom(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	struct episode_record *record = &c->record;
 	const struct reading *r = &o->recent;
 
 	record->worst = MAX(record->worst, c->symptom);
+	record->is_explained |= s->callee != CALLEE_CALM;
 	if (r->call_s >= WAITING_FACTOR * c->baseline.normal_s || r->slow_share > SLO_SLOW_SHARE ||
 	    o->is_stalled)
 		record->has_waited = true;
@@ -507,7 +511,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	if (c->symptom != SYMPTOM_NONE) {
 		if (!has_episode)
 			begin_episode(c, o, s);
-		record_symptom(c, o);
+		record_symptom(c, o, s);
 	}
 	is_in_trouble = has_episode || c->symptom != SYMPTOM_NONE;
 	if (is_in_trouble)

@@ -12,6 +12,13 @@ enum { FORECAST_STEP_S = 10 };
  * policy must also run without C, so it has a copy, `utilization`, which test_policy.c compares. */
 #define FORECAST_UTILIZATION 0.7
 
+/* What the trouble of a callee or a circuit means for a symptom (decision/graph/trouble.c). */
+enum callee_trouble {
+	CALLEE_CALM,
+	CALLEE_EXPLAINS, /* It causes the symptom, and only its own replicas can end that. */
+	CALLEE_KEEPS_WORKERS, /* That has lasted, so the waiting calls need workers of their own. */
+};
+
 /* The facts of the last step. A negative measurement is unknown. */
 struct forecast_sample {
 	int64_t time_s; /* Unix time at the end of the step. */
@@ -59,6 +66,10 @@ struct forecast_sample {
 	bool constrained;
 	uint32_t size_before_burst; /* As `from` in struct burst. */
 	struct trial trial; /* As the last tick left it. */
+
+	/* The callees */
+	enum callee_trouble callee;
+	double callee_added_s; /* As `added_s` in struct graph_input. */
 };
 
 /* The fields of input.capacity, which policy/schema/scaling-input.json describes. A number that

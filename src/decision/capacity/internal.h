@@ -185,6 +185,7 @@ struct episode_record {
 	/* From every symptom */
 	enum symptom worst;
 	bool has_waited; /* Calls have been slower than normal, or than the SLO. */
+	bool is_explained; /* The trouble of a callee or a circuit has caused it. */
 	double peak_rate; /* The most calls per second that `size` has seen. */
 	double throughput; /* The goodput of one replica under the symptom. */
 };

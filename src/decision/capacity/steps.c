@@ -126,19 +126,47 @@ next_step(const struct capacity *c, const struct observation *o)
 	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
 }
 
-/* Returns next_step(), unless a measurement shows a better size. */
+/* Returns the size for calls that take `call_s`, or 0 if the present one has room for them. That
+ * time may include the wait for a saturated dependency, so the step is bounded, and a trial judges
+ * it. */
 static uint32_t
-choose_step(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+measured_step(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, double call_s)
 {
 	double plan = FORECAST_UTILIZATION * capacity_limit(c), size = c->mitigation.measured_size;
 	/* Fewer calls end while the queue fills, although no fewer arrive. */
 	double rate = MAX(o->demand, c->baseline.rate);
-	double need = plan > 0 && sample_omits_wait(s) ? rate * o->recent.call_s / plan : 0;
+	double need = plan > 0 ? rate * call_s / plan : 0;
 
-	/* A time without the queue shows at once how many replicas the calls need. It includes the
-	 * wait for a saturated dependency, so the step is bounded, and a trial judges it. */
-	if (rule_acts(CONTROL_RULE_MEASURED_STEP, need > s->tolerance * size))
-		return to_replicas(bounded(need, SMALL_STEP * size, LARGE_STEP * size));
+	if (need <= s->tolerance * size)
+		return 0;
+	return to_replicas(bounded(need, SMALL_STEP * size, LARGE_STEP * size));
+}
+
+/* Returns the step of a target that waits for a callee, or 0. The wait in the callee's queue ends
+ * with the callee's own step, but its slower work stays. */
+static uint32_t
+step_for_callee(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	if (!rule_acts(CONTROL_RULE_SLOWER_CALLEE, s->callee_added_s > 0))
+		return 0;
+	return measured_step(c, o, s,
+	    MIN(c->baseline.normal_s + s->callee_added_s, o->recent.call_s));
+}
+
+/* Returns next_step(), unless a measurement shows a better size. */
+static uint32_t
+choose_step(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	double plan = FORECAST_UTILIZATION * capacity_limit(c);
+	/* A time without the queue shows at once how many replicas the calls need. */
+	uint32_t measured = sample_omits_wait(s) ? measured_step(c, o, s, o->recent.call_s) : 0;
+
+	if (s->callee == CALLEE_EXPLAINS)
+		return step_for_callee(c, o, s);
+	if (rule_acts(CONTROL_RULE_MEASURED_STEP, measured != 0))
+		return measured;
 	/* With few workers, an ordinary wait for one of them makes healthy replicas look full. */
 	if (rule_acts(CONTROL_RULE_COMPUTED_LOAD, symptom_is_only_computed(c, o, s)))
 		return MIN(next_step(c, o),

@@ -191,6 +191,26 @@ is_measured_inside(const struct target_ctx *d)
 	return !wire_bool_or(spec->dialect, "proxy", !is_from_replicas);
 }
 
+/* Returns the key of the circuit or the callee that explains the target's trouble, or "". */
+static struct str
+waits_for(const struct target_ctx *d)
+{
+	return d->open_circuit.len != 0 ? d->open_circuit : d->graph.waits_for;
+}
+
+/* An open circuit fails calls at once, so no worker ever waits for it, however long it lasts. */
+static enum callee_trouble
+callee_trouble(const struct target_ctx *d)
+{
+	if (d->open_circuit.len != 0)
+		return CALLEE_EXPLAINS;
+	if (d->graph.waits_for.len == 0)
+		return CALLEE_CALM;
+	return d->graph.has_waited_long || !rule_acts(CONTROL_RULE_DEEPEST_STEP, true) ?
+	    CALLEE_KEEPS_WORKERS :
+	    CALLEE_EXPLAINS;
+}
+
 /* The metrics come from the input rather than from the windows, so that they
  * include query results and a backtest's rescaling. */
 static struct forecast_sample
@@ -216,8 +236,10 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.size_before_burst = d->memory->burst.from,
 		.desired = in->desired,
 		.is_capped = is_capped && !in->observe,
-		.constrained = in->observe || in->freeze_out != NULL ||
+		.constrained = in->observe || waits_for(d).len != 0 ||
 		    rule_acts(CONTROL_RULE_CEILING_ADDS_NO_HEADROOM, is_capped),
+		.callee = callee_trouble(d),
+		.callee_added_s = d->open_circuit.len != 0 ? 0 : d->graph.added_s,
 		.trial = d->memory->trial };
 
 	if (in->observe && in->ready_known)
@@ -249,8 +271,10 @@ forecast_value(struct arena *arena, const struct forecast *f, struct str metric)
 }
 
 static struct value
-capacity_value(struct arena *arena, const struct capacity_report *c)
+capacity_value(const struct target_ctx *d, const struct capacity_report *c)
 {
+	struct arena *arena = d->object.arena;
+
 	return OBJECT(arena, { "severity", optional_number(arena, c->severity) },
 	    { "call_time_s", optional_number(arena, c->call_s) },
 	    { "delay_s", value_int(c->delay_s) }, { "goodput", metric_round(arena, c->goodput) },
@@ -262,7 +286,9 @@ capacity_value(struct arena *arena, const struct capacity_report *c)
 	    { "resting_replicas", optional_number(arena, c->resting_replicas) },
 	    { "step_replicas", optional_number(arena, c->step_replicas) },
 	    { "symptom", row_text(str_from_c(symptom_names[c->symptom])) },
-	    { "undo_replicas", optional_number(arena, c->undo_replicas) });
+	    { "undo_replicas", optional_number(arena, c->undo_replicas) },
+	    { "waits_for",
+		c->symptom != SYMPTOM_NONE ? target_copy_key(d, waits_for(d)) : VALUE_UNDEF });
 }
 
 static void
@@ -289,14 +315,14 @@ target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 	sample = read_sample(d, metric, forecaster_call_rate(forecaster));
 	if (d->object.tick->learn)
 		forecaster_observe(forecaster, &sample);
-	if (forecaster_predict(forecaster, &sample, &forecast))
+	if (forecaster_predict(forecaster, &sample, &forecast)) {
+		/* The rate of a surge reaches the policy as input.arrivals instead. */
+		if (metric.len == 0 && !d->in.is_surge)
+			forecast.provide = MAX(forecast.provide, d->graph.expected_rate);
 		add_to_input(d, "forecast", forecast_value(arena, &forecast, metric));
-	if (!forecaster_capacity(forecaster, &sample, &capacity))
-		return;
-	/* The outage of a dependency already explains the symptom. */
-	if (d->in.freeze_out != NULL)
-		capacity.step_replicas = 0;
-	add_to_input(d, "capacity", capacity_value(arena, &capacity));
+	}
+	if (forecaster_capacity(forecaster, &sample, &capacity))
+		add_to_input(d, "capacity", capacity_value(d, &capacity));
 }
 
 /* The guards read the input instead of the forecaster, so that a replay gives them the same. */

@@ -49,10 +49,10 @@ struct value allowance_value(struct arena *arena, const struct row_allowance *al
 
 /* Circuits that affect a target (scale_in_freeze.c) */
 
-/* Describes the circuit that blocks scale-in of the target, and such a circuit
- * of a dependency. Each result is NULL if there is none. */
-void freeze_find(const struct object *object, const struct scale_settings *settings,
-    const char **ret_in, const char **ret_out);
+/* Describes the circuit that blocks scale-in of the target, or returns NULL. Sets *ret_dependency
+ * to the key of a circuit in `depends_on` that explains the target's failed calls, or to "". */
+const char *freeze_find(const struct object *object, const struct scale_settings *settings,
+    struct str *ret_dependency);
 
 /* Returns the relevant fields of the circuits that affect the target, as an
  * array for pipeline_tick_circuits(). */

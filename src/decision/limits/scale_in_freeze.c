@@ -2,8 +2,8 @@
  *
  * An open circuit hides load, which returns all at once, with retries, when it
  * closes. Neither the protected target nor its callers scale in until some time
- * after the circuit has closed. For a shorter time, the failed calls in the callers'
- * metrics are no reason to try more replicas. */
+ * after the circuit has closed. For a shorter time, the circuit is a
+ * callee in trouble (decision/graph), which explains the failed calls of its callers. */
 #include <stdlib.h>
 
 #include "decision/limits/limits.h"
@@ -125,14 +125,11 @@ pipeline_tick_circuits(struct tick *tick, struct arena *arena, struct value rows
 
 /* Checking one target */
 
-/* The time in which an outage leaves the readings of a caller with ten calls per second. A longer
- * one would let a circuit that opens every minute deny an overloaded caller all its steps. */
-enum { OUTAGE_READINGS_S = 30 };
-
 struct freeze {
 	const struct object *object;
 	int64_t freeze_ns;
-	const char *in, *out;
+	const char *reason;
+	struct str dependency;
 };
 
 static void
@@ -140,7 +137,6 @@ check_circuit(struct freeze *f, const struct value *value, bool is_dependency)
 {
 	struct arena *arena = f->object->arena;
 	struct row_circuit row;
-	const char *reason;
 	int64_t until;
 
 	if (value == NULL)
@@ -149,13 +145,12 @@ check_circuit(struct freeze *f, const struct value *value, bool is_dependency)
 	until = frozen_until(&row, f->freeze_ns);
 	if (until <= f->object->tick->tick_ns)
 		return;
-	reason = arena_printf(arena, "circuit " STR_FMT " %s", STR_ARG(row.key),
-	    until == INT64_MAX ? "is open" : "has just closed");
-	if (f->in == NULL)
-		f->in = reason;
-	if (is_dependency && f->out == NULL &&
-	    frozen_until(&row, OUTAGE_READINGS_S * NS_PER_S) > f->object->tick->tick_ns)
-		f->out = reason;
+	if (f->reason == NULL)
+		f->reason = arena_printf(arena, "circuit " STR_FMT " %s", STR_ARG(row.key),
+		    until == INT64_MAX ? "is open" : "has just closed");
+	if (is_dependency && f->dependency.len == 0 &&
+	    frozen_until(&row, TROUBLE_READINGS_S * NS_PER_S) > f->object->tick->tick_ns)
+		f->dependency = row.key;
 }
 
 /* Returns the circuit that protects the service `name`, if it can still cause a
@@ -172,9 +167,9 @@ find_protecting_circuit(const struct object *object, struct str name)
 	return value_object_get(entries, key);
 }
 
-void
-freeze_find(const struct object *object, const struct scale_settings *settings, const char **ret_in,
-    const char **ret_out)
+const char *
+freeze_find(const struct object *object, const struct scale_settings *settings,
+    struct str *ret_dependency)
 {
 	struct freeze f = { .object = object, .freeze_ns = settings->freeze_s * NS_PER_S };
 	struct value keys = object->target->spec.depends_on;
@@ -185,8 +180,8 @@ freeze_find(const struct object *object, const struct scale_settings *settings, 
 		check_circuit(&f, value_object_get(all, keys.items[i]), true);
 	check_circuit(&f, find_protecting_circuit(object, object->name), false);
 	check_circuit(&f, find_protecting_circuit(object, object->service), false);
-	*ret_in = f.in;
-	*ret_out = f.out;
+	*ret_dependency = f.dependency;
+	return f.reason;
 }
 
 /* Recording */

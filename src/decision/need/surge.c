@@ -88,11 +88,11 @@ target_apply_surge(struct target_ctx *d)
 	const struct object *object = &d->object;
 	struct window_surge surge;
 
-	if (!allows_surge(d) ||
-	    !window_store_surge(object->tick->windows,
-		tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
-		&surge))
+	if (!allows_surge(d))
 		return false;
+	IGNORE_RESULT(window_store_surge(object->tick->windows,
+	    tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
+	    &surge));
 	if (allows_gauge_surge(d)) {
 		IGNORE_RESULT(raise_gauges(&d->windows->short_window, &surge));
 		d->has_gauge_surge = raise_gauges(&d->windows->long_window, &surge);
@@ -101,10 +101,12 @@ target_apply_surge(struct target_ctx *d)
 	 * and a mistake costs no more than if stabilization had kept them. */
 	if (surge.may_be_backlog && d->memory->burst.phase != BURST_ENDED)
 		surge.arrival_rate = 0;
-	d->in.arrivals.surge = surge.arrival_rate;
-	d->in.arrivals.usual = surge.usual_rate;
+	d->in.arrivals.surge = MAX(surge.arrival_rate, d->graph.expected_rate);
+	d->in.arrivals.usual = surge.arrival_rate > 0 ? surge.usual_rate : d->graph.usual_rate;
 	d->work = surge.work;
-	d->in.is_surge = d->has_gauge_surge || surge.arrival_rate > 0;
+	d->piles_up = surge.arrival_rate > 0 &&
+	    surge.work.pile_up_rate >= PILE_UP_SHARE * (surge.arrival_rate - surge.usual_rate);
+	d->in.is_surge = d->has_gauge_surge || d->in.arrivals.surge > 0;
 	return d->in.is_surge;
 }
 
@@ -117,14 +119,13 @@ weighted_rate(const struct target_ctx *d, double rate, double call_s)
 	/* A flood lowers `call_s` until the mere wait of its calls would match it. */
 	double full_s = work->includes_wait ? MAX(call_s, work->usual_latency_s) : call_s;
 	double weight = work->call_s / full_s;
-	bool piles_up = work->pile_up_rate >= PILE_UP_SHARE * (rate - d->in.arrivals.usual);
 
 	/* The ended calls show all of the work if the replicas keep up, or once their latency has
 	 * the wait. */
 	if (work->ended_rate * weight >= FULL_WORK_SHARE * rate)
 		return rate;
 	/* Otherwise, the rest must be waiting. An abandoned upload is counted, but never waits. */
-	if (rule_acts(CONTROL_RULE_SURGE_NEEDS_WORK, !piles_up))
+	if (rule_acts(CONTROL_RULE_SURGE_NEEDS_WORK, !d->piles_up))
 		return 0;
 	if (!rule_acts(CONTROL_RULE_CHEAP_SURGE, weight > 0 && weight < FULL_WORK_SHARE))
 		return rate;
@@ -144,14 +145,17 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 	const struct window_arrivals *a = &d->arrivals;
 	struct arena *arena = d->object.arena;
 	struct value call_s = wire_get(wire_get(input, "capacity"), "call_time_s");
-	double weighted = rate > 0 && value_is_number(call_s) ?
-	    weighted_rate(d, rate, value_to_double(call_s)) :
-	    0;
+	/* The graph has already checked that the calls which it expects bring work. */
+	double expected = d->graph.expected_rate, weighted = MIN(rate, expected);
 
-	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge)
+	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge && expected == 0)
 		return input;
+	if (rate > expected && value_is_number(call_s))
+		weighted = MAX(weighted, weighted_rate(d, rate, value_to_double(call_s)));
 	return value_object_with(arena, input, value_string_c("arrivals"),
-	    OBJECT(arena, { "interval_s", value_int(a->interval_s) },
+	    OBJECT(arena, { "caller", target_copy_key(d, d->graph.caller) },
+		{ "expected_rate", expected > 0 ? metric_round(arena, expected) : VALUE_UNDEF },
+		{ "interval_s", value_int(a->interval_s) },
 		{ "least_demand",
 		    a->least_demand > 0 ? metric_round(arena, a->least_demand) : VALUE_UNDEF },
 		{ "queued", a->has_queue ? value_int((int64_t)a->queued) : VALUE_UNDEF },

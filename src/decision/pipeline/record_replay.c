@@ -7,6 +7,7 @@
 
 #include "decision/pipeline/pipeline.h"
 
+#include "api/wire/wire.h"
 #include "decision/evidence/evidence.h"
 #include "decision/limits/limits.h"
 #include "regent/version.h"
@@ -61,6 +62,17 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	return value_array(parts, n);
 }
 
+/* The rest of the graph's input affects only input.capacity, which is recorded itself. */
+static struct value
+graph_value(struct arena *arena, const struct graph_input *graph)
+{
+	if (graph->expected_rate == 0)
+		return VALUE_UNDEF;
+	return OBJECT(arena, { "caller", value_copy(arena, value_string(graph->caller)) },
+	    { "expected_rate", value_number_from_double(arena, graph->expected_rate) },
+	    { "usual_rate", value_number_from_double(arena, graph->usual_rate) });
+}
+
 static struct value
 encode_recording(const struct tick *tick, const struct object *object,
     const struct pipeline_observed *observed, struct value signals, struct value input)
@@ -78,6 +90,7 @@ encode_recording(const struct tick *tick, const struct object *object,
 								   VALUE_UNDEF,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
+	    .graph = target ? graph_value(object->arena, &observed->graph) : VALUE_UNDEF,
 	    .capacity = value_get(input, value_string_c("capacity")),
 	    .forecast = value_get(input, value_string_c("forecast")), .signals = signals);
 }
@@ -308,6 +321,24 @@ decode_observed(struct value parts)
 		.requested = (uint32_t)get_element(parts, OBSERVED_REQUESTED, UINT32_MAX) };
 }
 
+/* Returns a member of `graph`, or 0 unless it is a plausible rate. */
+static double
+get_rate(struct value graph, const char *name)
+{
+	struct value number = wire_get(graph, name);
+	double rate = value_is_number(number) ? value_to_double(number) : 0;
+
+	return rate > 0 && rate <= METRIC_NUMBER_MAX ? rate : 0;
+}
+
+static struct graph_input
+decode_graph(struct value graph)
+{
+	return (struct graph_input){ .expected_rate = get_rate(graph, "expected_rate"),
+		.usual_rate = get_rate(graph, "usual_rate"),
+		.caller = wire_str_or(graph, "caller", STR("")) };
+}
+
 static struct tick
 restore_tick(const struct policy *policy, const struct row_decision *decision,
     const struct row_recorded_inputs *recording, const struct window_store *windows,
@@ -357,6 +388,7 @@ pipeline_replay(const struct policy *policy, struct value from, struct arena *ar
 	tick = restore_tick(policy, &decision, &recording, windows, arena);
 	observed = decode_observed(recording.observed);
 	observed.woken = recording.woken;
+	observed.graph = decode_graph(recording.graph);
 	if (value_defined(recording.samples))
 		value_to_msgpack(recording.samples, &samples);
 	observed.samples = buf_str(&samples);

@@ -122,8 +122,8 @@ circuits_read(struct target_ctx *d)
 		if (name.tag != VALUE_STRING || status.state.len == 0 ||
 		    str_eq_c(status.state, "closed"))
 			continue;
-		d->in.freeze_in = d->in.freeze_out = arena_printf(arena,
-		    "circuit " STR_FMT " is open", STR_ARG(value_str(name)));
+		d->in.freeze_in = arena_printf(arena, "circuit " STR_FMT " is open",
+		    STR_ARG(value_str(name)));
 		return;
 	}
 }

@@ -183,6 +183,7 @@ struct tick_result {
 	bool stuck;
 	bool has_ready_replica, has_unready_replica; /* Both are false if that is unknown. */
 	enum symptom symptom; /* Of input.capacity. */
+	bool piles_up; /* In a surge, the additional calls wait. */
 	bool has_failed_trial; /* A symptom goes on, and a step has not helped. */
 	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
 	bool capped; /* One agent's report outweighed all others and was capped. */

@@ -161,7 +161,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_count_replicas(d);
 	if (object->override != NULL)
 		target_read_override(d);
-	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
+	in->freeze_in = freeze_find(object, &d->settings, &d->open_circuit);
 	target_apply_allowance(d);
 	target_read_samples(d, observed);
 	target_find_delay(d);
@@ -412,6 +412,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 		return;
 	}
 	memcpy(&previous, &memory, sizeof(previous));
+	d.graph = observed->graph;
 	target_read_windows(&d, observed);
 	if (tick->is_event && !target_apply_surge(&d)) {
 		object_fini(&d.object);
@@ -435,6 +436,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->budget_unmet = value_defined(value_get(value_get(d.input, value_string_c("forecast")),
 	    value_string_c("budget_unmet")));
 	ret->symptom = d.in.capacity.symptom;
+	ret->piles_up = d.piles_up;
 	ret->has_failed_trial = trial_has_failed(&memory.trial) && memory.trial.healthy_ns == 0;
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;

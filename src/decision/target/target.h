@@ -5,7 +5,7 @@
 #pragma once
 
 #include "decision/forecast/forecast.h"
-#include "decision/policy/tick.h"
+#include "decision/graph/call_graph.h"
 
 /* The size that a target in observe mode would have on its own. All zeros starts
  * from its desired count. */
@@ -50,6 +50,7 @@ struct pipeline_observed { /* The actuator's latest report. */
 	bool busy; /* The platform has deferred the latest scale run. */
 	struct platform_bounds platform;
 	struct drift_correction correction; /* The latest one. */
+	struct graph_input graph; /* Its keys are borrowed like the forecaster. */
 	struct own_size *own_size; /* It affects only the result's sample; may be NULL. */
 };
 

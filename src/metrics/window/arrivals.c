@@ -204,6 +204,15 @@ mean_latency_s(const struct series *series, int64_t from_s, int64_t to_s)
 	return (double)sums[DURATION_US] / 1e6 / (double)sums[DURATION_CALLS];
 }
 
+/* Returns the mean time of the calls that ended, without their wait if that is known. */
+static double
+call_time_s(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	double service_s = service_time_s(series, from_s, to_s);
+
+	return service_s > 0 ? service_s : mean_latency_s(series, from_s, to_s);
+}
+
 /* Returns the growth of the calls that proxies hold, or of those that middleware has in flight.
  * Both may be the same calls, so they are not added. */
 static double
@@ -252,12 +261,12 @@ static struct window_work
 read_work(const struct series *series, int64_t at_s, double usual)
 {
 	int64_t from_s = at_s - TESTED_S;
-	double service_s = service_time_s(series, from_s, at_s);
 
 	return (struct window_work){
 		.ended_rate = successes_between(series, from_s, at_s) / TESTED_S,
-		.call_s = service_s > 0 ? service_s : mean_latency_s(series, from_s, at_s),
-		.includes_wait = service_s == 0 || !has_queued(series, at_s),
+		.call_s = call_time_s(series, from_s, at_s),
+		.includes_wait = service_time_s(series, from_s, at_s) == 0 ||
+		    !has_queued(series, at_s),
 		.usual_latency_s = usual_latency_s(series, at_s, usual),
 		.pile_up_rate = piled_up_between(series, from_s, at_s) / TESTED_S,
 	};
@@ -413,6 +422,19 @@ arrivals_find_surge(const struct series *series, int64_t at_s, struct window_sur
 	ret->work = read_work(series, at_s, usual);
 }
 
+struct window_inflow
+arrivals_inflow(const struct series *series, int64_t at_s)
+{
+	struct arrival_view view = get_view(series, at_s);
+
+	return (struct window_inflow){
+		.rate = arrived_between(&view, at_s - TESTED_S, at_s) / TESTED_S,
+		.usual_rate = usual_rate(&view),
+		.ended_rate = successes_between(series, at_s - TESTED_S, at_s) / TESTED_S,
+		.call_s = call_time_s(series, at_s - TESTED_S, at_s),
+	};
+}
+
 /* -- The state at a tick -- */
 
 static void
@@ -506,6 +528,7 @@ window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
 		arrivals.least_demand = least_demand(&view);
 	arrivals.recent_rate = recent_rate(&view);
 	arrivals.service_s = service_time_s(series, at_s - SPAN_S, at_s);
+	arrivals.latency_s = mean_latency_s(series, at_s - SPAN_S, at_s);
 	arrivals.are_scrapes_prompt = are_scrapes_prompt(series, at_s);
 	return arrivals;
 }

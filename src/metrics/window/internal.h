@@ -619,6 +619,9 @@ bool arrivals_may_surge(const struct series *series, int64_t at_s);
 /* Sets the two rates of `ret` if the arrivals have risen in the two seconds before `at_s`. */
 void arrivals_find_surge(const struct series *series, int64_t at_s, struct window_surge *ret);
 
+/* Returns the calls of the seconds that arrivals_find_surge() examines. */
+struct window_inflow arrivals_inflow(const struct series *series, int64_t at_s);
+
 /* Computes the result of window_store_arrivals(). */
 struct window_arrivals window_arrivals(const struct window_store *store, struct str key,
     int64_t at_s);

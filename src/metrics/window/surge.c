@@ -133,23 +133,42 @@ gauge_surge(const struct series *series, size_t gauge, int64_t at_s)
 	return all.low > 0 && is_surge(&all, level) ? level : 0;
 }
 
+/* Returns the end of the last second that all agents have reported. Without some agent's part of a
+ * second, the count would rise in several steps. */
+static int64_t
+reported_until(const struct series *series, int64_t now_s)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
+		const struct presence *presence = &((const struct part *)e->data)->presence;
+
+		if (presence_at(presence, now_s - 2) && !presence_at(presence, now_s - 1))
+			return now_s - 1;
+	}
+	return now_s;
+}
+
+struct window_inflow
+window_store_inflow(const struct window_store *store, struct str key, int64_t now_s)
+{
+	const struct series *series = map_get(&store->keys, key);
+
+	if (series == NULL || series->is_circuit)
+		return (struct window_inflow){ .rate = 0 };
+	return arrivals_inflow(series, reported_until(series, now_s));
+}
+
 void
 window_surge(const struct window_store *store, struct str key, int64_t now_s,
     struct window_surge *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
-	int64_t at_s = now_s;
-	struct map_entry *e;
+	int64_t at_s;
 
 	if (series == NULL || series->is_circuit)
 		return;
-	/* Without some agent's part of the last second, the count would rise in several steps. */
-	for (size_t i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
-		const struct presence *presence = &((const struct part *)e->data)->presence;
-
-		if (presence_at(presence, now_s - 2) && !presence_at(presence, now_s - 1))
-			at_s = now_s - 1;
-	}
+	at_s = reported_until(series, now_s);
 	arrivals_find_surge(series, at_s, ret);
 	for (size_t i = 0; i < series->n_gauges; i++) {
 		double value = gauge_surge(series, i, at_s);

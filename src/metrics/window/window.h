@@ -468,6 +468,7 @@ struct window_arrivals {
 	/* The mean time of a successful call of the last ten seconds, without its time in a proxy's
 	 * queue; 0 if that is not reported. */
 	double service_s;
+	double latency_s; /* The mean time of all calls of those seconds; 0 if it is unknown. */
 	bool are_scrapes_prompt; /* The calls come from scrapes that are only seconds apart. */
 };
 /* Describes how the calls of a target arrived and waited just before `at_s`. */
@@ -583,6 +584,14 @@ struct window_surge {
 /* Looks for a surge during the second `now_s`, and returns true if there is one. */
 bool window_store_surge(const struct window_store *store, struct str key, int64_t now_s,
     struct window_surge *ret);
+
+struct window_inflow { /* The calls of the two seconds that window_store_surge() examines. */
+	double rate, usual_rate; /* Arriving calls per second, now and in the preceding minute. */
+	double ended_rate, call_s; /* As in struct window_work. */
+};
+/* Returns those calls, whether they are a surge or not. This query is never recorded. */
+struct window_inflow window_store_inflow(const struct window_store *store, struct str key,
+    int64_t now_s);
 
 /* -- Record and replay -- */
 

@@ -177,7 +177,7 @@ tick_any(struct fixture *f, struct rng *rng)
 	in->ready_known = in->observed_known && rng_below(rng, 2) == 0;
 	in->ready = (uint32_t)rng_below(rng, (uint64_t)in->observed + 1);
 	evidence_any(f, rng);
-	in->freeze_in = in->freeze_out = rng_below(rng, 9) == 0 ? "frozen" : NULL;
+	in->freeze_in = rng_below(rng, 9) == 0 ? "frozen" : NULL;
 }
 
 /* A load near zero gives the same result for similar sizes. */

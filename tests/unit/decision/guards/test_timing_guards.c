@@ -107,7 +107,7 @@ TEST(an_open_circuit_freezes_scale_in)
 	struct bench b;
 
 	bench_init(&b, 5);
-	b.input.freeze_in = b.input.freeze_out = "circuit payments is open";
+	b.input.freeze_in = "circuit payments is open";
 	assert_int_equal(propose_count(&b, 2), 5);
 	assert_trace(&b, "raw 2 → freeze 5 (circuit payments is open) → final 5");
 	assert_int_equal(propose_count(&b, 7), 7); /* Scale-out is allowed. */

@@ -1,0 +1,180 @@
+/* Reads the calls of the graph's targets at each tick, and answers for one target at a time. */
+#include "api/wire/wire.h"
+#include "decision/capacity/capacity.h"
+#include "decision/graph/internal.h"
+
+enum { PROMPT_INTERVAL_MAX_S = 2 }; /* Rarer scrapes blur the calls of neighboring steps. */
+
+/* Readings */
+
+/* Returns the calls that agents have reported in the step before `at_s`. */
+static struct node_reading
+read_windows(const struct window_store *windows, struct str key, int64_t at_s)
+{
+	struct window_arrivals arrivals = window_store_arrivals(windows, key, at_s);
+	struct metric_sums sums;
+	double calls;
+
+	if (arrivals.recent_rate < 0 ||
+	    !window_store_sums(windows, key, FORECAST_STEP_S, at_s, &sums))
+		return (struct node_reading){ .is_known = false };
+	calls = (double)sums.requests;
+	return (struct node_reading){
+		.is_known = true,
+		.is_prompt = arrivals.source != ARRIVALS_FROM_ENDED_CALLS &&
+		    arrivals.interval_s <= PROMPT_INTERVAL_MAX_S,
+		.rate = arrivals.recent_rate,
+		.good = MAX(calls - (double)sums.errors, 0) / FORECAST_STEP_S,
+		.calls = calls,
+		.failed_share = calls > 0 ? (double)sums.errors / calls : 0,
+		.latency_s = arrivals.latency_s,
+		.service_s = arrivals.service_s > 0 ? arrivals.service_s : arrivals.latency_s,
+		.omits_wait = arrivals.service_s > 0 && arrivals.has_queued,
+		.least_demand = arrivals.least_demand,
+	};
+}
+
+/* Returns a number of the policy's input, or 0. */
+static double
+get_number(struct value object, const char *name)
+{
+	struct value number = wire_get(object, name);
+
+	return value_is_number(number) ? MAX(value_to_double(number), 0) : 0;
+}
+
+/* Returns the calls as an evaluation saw them. They are a tick old when the graph uses them. */
+static struct node_reading
+read_input(struct value input)
+{
+	struct value metrics = wire_get(input, "metrics");
+	double rate = get_number(metrics, TICK_QUERY_RATE);
+	double failed_share = MIN(get_number(metrics, "error_rate"), 1);
+	double latency_s = get_number(metrics, "mean_latency_ms") / 1000;
+
+	return (struct node_reading){
+		.is_known = value_is_number(wire_get(metrics, TICK_QUERY_RATE)),
+		.rate = rate,
+		.good = rate * (1 - failed_share),
+		.calls = rate * FORECAST_STEP_S,
+		.failed_share = failed_share,
+		.latency_s = latency_s,
+		.service_s = latency_s,
+	};
+}
+
+/* Prometheus, or a rare scrape, leaves the windows of a step without timed calls. */
+static void
+read_step(struct node *node, const struct window_store *windows, int64_t at_s)
+{
+	struct node_state *state = &node->state;
+
+	state->previous = state->reading;
+	state->reading = read_windows(windows, node->metric_key, at_s);
+	if (state->reading.latency_s == 0 && !state->reading.is_prompt)
+		state->reading = state->decision.reading;
+}
+
+void
+call_graph_tick(struct call_graph *graph, const struct window_store *windows, int64_t tick_ns)
+{
+	/* Ticks may be more frequent than steps, which must not overlap. */
+	int64_t step_ns = FORECAST_STEP_S * NS_PER_S;
+
+	if (tick_ns / step_ns == graph->tick_ns / step_ns)
+		return;
+	graph->tick_ns = tick_ns;
+	for (size_t i = graph->nodes.n; i-- > 0;) {
+		read_step(graph->nodes.items[i], windows, tick_ns / NS_PER_S);
+		trouble_update(graph->nodes.items[i], tick_ns);
+	}
+	for (size_t i = 0; i < graph->nodes.n; i++) {
+		ratio_learn(graph->nodes.items[i]);
+		excess_update(graph->nodes.items[i]);
+	}
+}
+
+/* Evaluations */
+
+struct graph_input
+call_graph_input(const struct call_graph *graph, struct str key, bool is_event)
+{
+	const struct node *node = map_get(&graph->by_key, key);
+	struct graph_input input = { .expected_rate = 0 };
+
+	if (node == NULL)
+		return input;
+	input = node->input;
+	if (is_event) {
+		input.expected_rate = node->surge.input.expected_rate;
+		input.usual_rate = node->surge.input.usual_rate;
+		input.caller = node->surge.input.caller;
+	}
+	return input;
+}
+
+/* Returns the share of its load that the decided size can serve. Calls beyond a ceiling fail at the
+ * target, and never reach its callees. */
+static double
+servable_share(const struct tick_result *result)
+{
+	double full_size = FORECAST_UTILIZATION * result->proposed;
+
+	return result->desired < full_size ? result->desired / full_size : 1;
+}
+
+void
+call_graph_note(struct call_graph *graph, struct str key, bool is_event,
+    const struct tick_result *result)
+{
+	struct node *node = map_get(&graph->by_key, key);
+	struct node_decision *decision;
+	double rate;
+
+	if (node == NULL || !value_defined(result->input))
+		return;
+	decision = &node->state.decision;
+	if (!is_event) {
+		*decision = (struct node_decision){ .reading = read_input(result->input),
+			.has_symptom = result->symptom != SYMPTOM_NONE,
+			.offered = servable_share(result) *
+			    get_number(wire_get(result->input, "capacity"), "rate") };
+		return;
+	}
+	rate = get_number(wire_get(result->input, "arrivals"), "weighted_rate");
+	if (rate == 0)
+		return;
+	node->surge.rate = servable_share(result) * rate;
+	node->surge.is_held_back |= result->piles_up;
+	decision->offered = MAX(decision->offered, node->surge.rate);
+}
+
+/* Reporting */
+
+struct call_graph_status
+call_graph_status(const struct call_graph *graph, struct str key, struct arena *arena)
+{
+	const struct node *node = map_get(&graph->by_key, key);
+	struct call_graph_status status = { .n_edges = 0 };
+	struct call_edge *edges;
+
+	if (node == NULL)
+		return status;
+	edges = arena_array(arena, node->edges.n, sizeof(*edges));
+	for (size_t i = 0; i < node->edges.n; i++) {
+		const struct edge *edge = &node->edges.items[i];
+		bool is_refuted = edge->state == CALL_EDGE_ACTIVE && edge_is_refuted(edge);
+
+		edges[i] = (struct call_edge){
+			.callee = str_from_c(arena_strdup(arena, edge->callee_key.p)),
+			.state = is_refuted ? CALL_EDGE_NOT_FOLLOWED : edge->state,
+			.ratio = edge_ratio(edge),
+		};
+		if (str_eq(edge->callee_key, node->input.waits_for))
+			status.waits_for = edges[i].callee;
+	}
+	status.edges = edges;
+	status.n_edges = node->edges.n;
+	status.is_in_trouble = node_is_in_trouble(node);
+	return status;
+}

@@ -1,0 +1,125 @@
+/* The nodes and edges of the call graph. topology.c creates them. Each struct below names the file
+ * that writes it. */
+#pragma once
+
+#include "decision/graph/call_graph.h"
+
+/* The calls of a target in one step of ten seconds (call_graph.c) */
+struct node_reading {
+	bool is_known;
+	bool is_prompt; /* Its calls are counted every second, when they begin. */
+	double rate, good; /* Arriving and successful calls per second. */
+	double calls; /* The number that ended. */
+	double failed_share;
+	double latency_s; /* The mean time of a call, with its wait; 0 = unknown. */
+	double service_s; /* That time without the wait at a proxy, where one reports it. */
+	bool omits_wait; /* A proxy holds the queue, so that `service_s` has no wait at all. */
+	double least_demand; /* As in struct window_arrivals. */
+};
+
+/* The target's last evaluation (call_graph.c) */
+struct node_decision {
+	struct node_reading reading; /* From its input, for a target whose metrics are queries. */
+	bool has_symptom;
+	double offered; /* The calls per second that it is sized for, as far as its limits allow. */
+};
+
+/* What the callee's calls are for each call of its callers (ratio.c) */
+struct node_ratio {
+	double rate, callers_rate; /* Means of the calm steps, in calls per second. */
+	unsigned steps;
+};
+
+/* The change of the callee's calls for each additional call of one caller (ratio.c) */
+struct edge_slope {
+	double mean, variance;
+	unsigned samples;
+};
+
+/* The target's health (trouble.c) */
+struct node_trouble {
+	double latency_s, service_s, failed_share; /* While it is calm; `latency_s` 0 = unknown. */
+	unsigned calm_steps; /* From which those were learned. */
+	int64_t since_ns; /* The start of its trouble; 0 = it has none. */
+	int64_t waits_since_ns, waited_ns; /* The first and the last tick with a `waits_for`. */
+	double slowdown_s; /* What slower work adds to a call here and below, without any queue. */
+};
+
+/* The target in one event (excess.c) */
+struct node_surge {
+	struct window_inflow inflow;
+	double rate; /* The calls per second that it will pass on; 0 = no more than it ends. */
+	bool is_held_back; /* Some of them wait, here or at a caller. */
+	struct graph_input input;
+};
+
+/* The state that outlives a rebuild of the graph. It has no pointers. */
+struct node_state {
+	struct node_reading reading, previous;
+	struct node_decision decision;
+	struct node_ratio ratio;
+	struct node_trouble trouble;
+};
+
+struct edge {
+	struct str callee_key;
+	/* Both are NULL unless `state` is CALL_EDGE_ACTIVE or CALL_EDGE_CYCLE. */
+	struct node *caller, *callee;
+	enum call_edge_state state; /* As the specs alone decide it. */
+	struct edge_slope slope;
+};
+
+struct node {
+	struct str key, metric_key;
+	VEC(struct edge) edges; /* To its callees, in any state. */
+	VEC(struct edge *) callers; /* The active edges that end here. */
+	size_t first, end; /* The range of the nodes that are connected to it. */
+	int64_t walk_ns; /* In the first of those nodes, the event of their last walk. */
+	struct node_state state;
+	struct graph_input input; /* Of the last tick. */
+	double excess; /* At that tick, the calls per second that wait here or at a caller. */
+	struct node_surge surge;
+};
+
+struct call_graph {
+	struct arena *arena;
+	struct map by_key;
+	/* Connected nodes are adjacent, and each caller precedes the callees of its active edges. */
+	VEC(struct node *) nodes;
+	int64_t tick_ns;
+};
+
+static inline bool
+node_is_in_trouble(const struct node *node)
+{
+	return node->state.trouble.since_ns != 0;
+}
+
+/* Moves a mean of `n` samples, including this one, toward `value`. */
+static inline void
+add_to_mean(double *mean, double value, unsigned n)
+{
+	*mean += (value - *mean) / n;
+}
+
+/* Ratios (ratio.c) */
+
+/* Learns from the last step, if the node and its callers were calm in it. */
+void ratio_learn(struct node *callee);
+
+/* Returns the callee's calls for each call of the caller. It is 0 unless the edge is active, and
+ * its calls follow. */
+double edge_ratio(const struct edge *edge);
+
+/* Returns true if the measurements refute an active edge. */
+bool edge_is_refuted(const struct edge *edge);
+
+/* Trouble (trouble.c) */
+
+/* Judges the last step, and sets the input's `waits_for`. The callees must have been judged. */
+void trouble_update(struct node *node, int64_t tick_ns);
+
+/* The excess of callers (excess.c) */
+
+/* Sets the input's `expected_rate` for a tick. The callers must have theirs. */
+void excess_update(struct node *node);

@@ -1,0 +1,166 @@
+/* Finds the callee whose trouble explains that of a caller.
+ *
+ * The problem. A caller keeps its worker while it waits for a callee, so a full callee makes the
+ * caller look full too. Both get a step, the callee's step ends the trouble, and the caller's trial
+ * takes that as proof that its own step has helped.
+ *
+ * An example. A frontend's calls take 0.5 s, and each makes one call of 0.1 s to a catalog. The
+ * catalog becomes four times as slow, and its calls also wait 2 s in its queue. The frontend's
+ * calls now take 2.8 s. The catalog explains all of the additional 2.3 s, but only 0.3 s of them
+ * will remain once it has enough replicas. The frontend is therefore sized for 0.8 s.
+ *
+ * The rules, and why they are right:
+ *
+ * 1. A callee explains only as much as its ratio allows. One that gets a hundredth of the calls
+ *    must not keep the caller from a step against its own slower release.
+ * 2. The wait in a callee's queue counts after PATIENCE_S. By then, more replicas are not the cure,
+ *    and the caller needs workers for the waiting calls, or its other calls fail too. It gets them
+ *    as ordinary steps, which are bounded and must help. Retries therefore cannot multiply them. */
+#include <math.h>
+
+#include "decision/ablation.h"
+#include "decision/graph/internal.h"
+
+enum {
+	/* A tick to notice the trouble, one for the replicas to start, and two for a second step. */
+	PATIENCE_S = 40,
+	NORMAL_STEPS = 12, /* Two minutes, like the time of a call (capacity/capacity.c). */
+	NEW_NORMAL_S = 60, /* A target that has no symptom for this long has merely changed. */
+};
+#define SLOWER 1.5 /* As for a symptom (capacity/internal.h). */
+#define FAILING_SHARE 0.01 /* What a p99 allows. */
+#define EXPLAINED_SHARE 0.5 /* The callees are then the main cause. */
+
+/* The target's own calls */
+
+static bool
+is_slower(const struct node_trouble *normal, const struct node_reading *r)
+{
+	return r->latency_s > (SLOWER + 3 / sqrt(MAX(r->calls, 1))) * normal->latency_s;
+}
+
+/* Returns true if more calls fail than is normal, by three standard errors. */
+static bool
+is_failing(const struct node_trouble *normal, const struct node_reading *r)
+{
+	double allowed = (FAILING_SHARE + SLOWER * normal->failed_share) * r->calls;
+
+	return r->failed_share * r->calls - allowed >= 3 * sqrt(MAX(allowed, 1));
+}
+
+static void
+judge(struct node_state *state, int64_t tick_ns)
+{
+	struct node_trouble *t = &state->trouble;
+	const struct node_reading *r = &state->reading;
+	bool has_trouble = t->latency_s > 0 && (is_slower(t, r) || is_failing(t, r));
+
+	if (!has_trouble)
+		t->since_ns = 0;
+	else if (t->since_ns == 0)
+		t->since_ns = tick_ns;
+	if (r->latency_s <= 0)
+		return;
+	if (has_trouble &&
+	    (state->decision.has_symptom || tick_ns - t->since_ns < NEW_NORMAL_S * NS_PER_S))
+		return;
+	t->calm_steps = MIN(t->calm_steps + 1, (unsigned)NORMAL_STEPS);
+	add_to_mean(&t->latency_s, r->latency_s, t->calm_steps);
+	add_to_mean(&t->service_s, r->service_s, t->calm_steps);
+	add_to_mean(&t->failed_share, r->failed_share, t->calm_steps);
+}
+
+/* The callees */
+
+struct effect { /* What callees in trouble do to one call of their caller. */
+	double delay_s, failed_share;
+	double slowdown_s; /* The part of the delay that more replicas would not remove. */
+};
+
+static struct effect
+edge_effect(const struct edge *edge)
+{
+	double ratio = edge_ratio(edge);
+	const struct node_state *callee;
+
+	if (ratio == 0 || !node_is_in_trouble(edge->callee))
+		return (struct effect){ 0 };
+	callee = &edge->callee->state;
+	return (struct effect){
+		.delay_s = ratio * MAX(callee->reading.latency_s - callee->trouble.latency_s, 0),
+		.failed_share = ratio *
+		    MAX(callee->reading.failed_share - callee->trouble.failed_share, 0),
+		.slowdown_s = ratio * callee->trouble.slowdown_s,
+	};
+}
+
+/* Returns the share of the caller's trouble that `effect` accounts for. A caller that only has a
+ * queue of its own has no delay to explain, so the least delay is that of a symptom. */
+static double
+explained_share(const struct node_state *caller, struct effect effect)
+{
+	const struct node_trouble *normal = &caller->trouble;
+	const struct node_reading *r = &caller->reading;
+	double delay_s = MAX(r->service_s - normal->service_s, (SLOWER - 1) * normal->service_s);
+	double share = delay_s > 0 ? effect.delay_s / delay_s : 0;
+
+	if (!is_failing(normal, r))
+		return share;
+	return MAX(share, effect.failed_share / (r->failed_share - normal->failed_share));
+}
+
+/* Returns the callee that explains most of the node's trouble, or NULL unless all of them together
+ * are its main cause. */
+static const struct node *
+find_cause(const struct node *node, double *ret_slowdown_s)
+{
+	const struct node *cause = NULL;
+	struct effect sum = { 0 };
+	double most = 0;
+
+	for (size_t i = 0; i < node->edges.n; i++) {
+		struct effect effect = edge_effect(&node->edges.items[i]);
+		double share = explained_share(&node->state, effect);
+
+		sum.delay_s += effect.delay_s;
+		sum.failed_share += effect.failed_share;
+		sum.slowdown_s += effect.slowdown_s;
+		if (share > most) {
+			most = share;
+			cause = node->edges.items[i].callee;
+		}
+	}
+	*ret_slowdown_s = sum.slowdown_s;
+	if (rule_acts(CONTROL_RULE_EXPLAINED_SHARE,
+		cause != NULL && explained_share(&node->state, sum) < EXPLAINED_SHARE))
+		return NULL;
+	return cause;
+}
+
+void
+trouble_update(struct node *node, int64_t tick_ns)
+{
+	struct node_trouble *t = &node->state.trouble;
+	const struct node_reading *r = &node->state.reading;
+	struct graph_input *input = &node->input;
+	const struct node *cause;
+	double slowdown_s;
+
+	judge(&node->state, tick_ns);
+	cause = find_cause(node, &slowdown_s);
+	if (cause != NULL) {
+		if (input->waits_for.len == 0)
+			t->waits_since_ns = tick_ns;
+		t->waited_ns = tick_ns;
+		input->waits_for = cause->key;
+		input->added_s = t->slowdown_s = slowdown_s;
+	} else {
+		t->slowdown_s = r->omits_wait ? MAX(r->service_s - t->service_s, 0) : 0;
+		if (tick_ns - t->waited_ns >= TROUBLE_READINGS_S * NS_PER_S)
+			input->waits_for = STR("");
+	}
+	if (input->waits_for.len == 0)
+		input->added_s = 0;
+	input->has_waited_long = rule_acts(CONTROL_RULE_LASTING_WAIT,
+	    input->waits_for.len != 0 && tick_ns - t->waits_since_ns >= PATIENCE_S * NS_PER_S);
+}
