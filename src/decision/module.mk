@@ -195,6 +195,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/agent_reports.c \
 	src/decision/sim/breaker.c \
 	src/decision/sim/event_loop.c \
+	src/decision/sim/graph_model.c \
+	src/decision/sim/graph_run.c \
 	src/decision/sim/hpa.c \
 	src/decision/sim/internal.h \
 	src/decision/sim/object_state.c \

@@ -106,6 +106,10 @@ tests_bench_harm_bench_harm_SOURCES = tests/bench/harm/bench_harm.c tests/bench/
 	$(bench_switches)
 tests_bench_harm_bench_harm_LDADD = $(DECISION_LIBS)
 
+check_PROGRAMS += tests/bench/harm/bench_graph
+tests_bench_harm_bench_graph_SOURCES = tests/bench/harm/bench_graph.c $(bench_switches)
+tests_bench_harm_bench_graph_LDADD = $(DECISION_LIBS) -lm
+
 check_PROGRAMS += tests/bench/harm/bench_circuit_harm
 tests_bench_harm_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c \
 	$(sim_baselines) $(bench_switches)

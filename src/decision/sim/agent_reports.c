@@ -1,4 +1,4 @@
-/* Simulated agents for one target or circuit. Calls take the production path
+/* Simulated agents for a circuit or for targets. Calls take the production path
  * from the agents' metric buckets through the report parser to the window
  * store. Only the network is left out. */
 #include "decision/sim/internal.h"
@@ -28,8 +28,9 @@ on_event(void *arg, struct str key, bool is_circuit)
 	((struct reporter *)arg)->has_event = true;
 }
 
-struct reporter *
-reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row, size_t n_instances)
+/* The keys of the reporter are those of the last of the `rows`. */
+static struct reporter *
+create(struct sim_ctx *sim, enum row_object kind, struct value rows, size_t n_instances)
 {
 	size_t n_agents = (size_t)sim->scenario->agents;
 	struct reporter *r = mem_zalloc(sizeof(*r) + n_agents * sizeof(r->agents[0]));
@@ -47,7 +48,10 @@ reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row, size_t
 		r->agents[i].buckets = buckets_new();
 	}
 	window_store_watch_begin(r->windows);
-	if (pipeline_subscription(sim->options->policy, kind, row, sim->arena, &watch)) {
+	for (uint32_t i = 0; i < rows.len; i++) {
+		if (!pipeline_subscription(sim->options->policy, kind, rows.items[i], sim->arena,
+			&watch))
+			continue;
 		watch.n_agents = 0; /* A spec's `agents` are not the simulated ones. */
 		window_store_watch(r->windows, &watch);
 	}
@@ -58,6 +62,18 @@ reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row, size_t
 		    instance_name(name, i)));
 	r->keys[n_instances] = str_from_c(arena_strndup(sim->arena, watch.key.p, watch.key.len));
 	return r;
+}
+
+struct reporter *
+reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row, size_t n_instances)
+{
+	return create(sim, kind, value_array(&row, 1), n_instances);
+}
+
+struct reporter *
+reporter_new_for_targets(struct sim_ctx *sim, struct value rows)
+{
+	return create(sim, ROW_TARGET, rows, 0);
 }
 
 void

@@ -234,10 +234,9 @@ handle_event(struct run *r, struct event *e)
 
 /* Arrivals */
 
-/* Draws an exponential interarrival time with mean 1. The method (von Neumann
- * 1951) uses only comparisons, so the result is identical on every host. */
-static double
-draw_exponential(struct rng *rng)
+/* The method (von Neumann 1951) uses only comparisons, so the result is identical on every host. */
+double
+sim_draw_exponential(struct rng *rng)
 {
 	for (double whole = 0;; whole++) {
 		double first = rng_double(rng), last = first, next;
@@ -317,7 +316,7 @@ run_slot(struct run *r)
 	now->load = MIN(scenario_load_at(r->loop.scenario, (double)r->loop.now_ms / 1000),
 	    CALL_MODEL_LOAD_MAX);
 	for (r->next -= now->load * SIM_SLOT_MS / 1000; r->next < 0;
-	     r->next += draw_exponential(&r->arrival_rng))
+	     r->next += sim_draw_exponential(&r->arrival_rng))
 		call_once(r);
 }
 
@@ -440,7 +439,7 @@ run_begin(struct run *r)
 	r->recovering_s = last_event_end_s(r->loop.scenario);
 	r->service = service_new(r->loop.scenario);
 	r->desired = service_replicas(r->service)->size;
-	r->next = draw_exponential(&r->arrival_rng);
+	r->next = sim_draw_exponential(&r->arrival_rng);
 	if (o->breaker != NULL)
 		r->rule = o->breaker->begin(&r->loop);
 	if (o->scaler != NULL)
@@ -500,5 +499,7 @@ enum err
 sim_run_scenario(const struct sim_scenario *scenario, const struct sim_run_options *options,
     struct sim_run_result *ret, struct diag *diag)
 {
+	if (scenario->n_services != 0)
+		return graph_run(scenario, options, ret, diag);
 	return (scenario->workers != 0 ? worker_run : run_calls)(scenario, options, ret, diag);
 }

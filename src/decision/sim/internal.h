@@ -80,6 +80,8 @@ double service_take_utilization(struct service *service);
 /* Returns the capacity of the ready instances in calls per second. */
 double service_capacity(const struct service *service);
 
+/* Draws an exponentially distributed number with the mean 1. */
+double sim_draw_exponential(struct rng *rng);
 /* Returns the factor that an active event applies to the load at `at_s`. */
 double event_load_factor(const struct sim_event *event, double at_s);
 /* Returns the scenario's offered load at `at_s`, in calls per second. */
@@ -194,6 +196,61 @@ struct value cpu_source_query(const struct cpu_source *source, struct arena *are
 MUST_CHECK enum err worker_run(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
+/* The graph model (graph_model.c) and its loop (graph_run.c) */
+
+enum { GRAPH_MODEL_CALLS_MAX = CALL_MODEL_LOAD_MAX }; /* In a second, over all services. */
+
+struct graph_service {
+	const struct sim_scenario *scenario;
+	size_t index; /* Among the scenario's services. */
+	unsigned desired; /* The loop sets it before each step. */
+	struct worker_fleet fleet;
+	struct graph_call *first,
+	    *last; /* The queue. It may still have calls that have timed out. */
+	unsigned queued, busy; /* The calls that wait, and those that have a worker. */
+
+	/* The last second */
+	unsigned calls; /* New calls of the service's own clients. */
+	unsigned arrived, failed; /* All attempts, as its proxy counts them. */
+	double busy_replicas; /* As in struct sim_second. */
+
+	/* What the scenario's events make of that second */
+	double load; /* The clients' ordinary calls per second. */
+	double cached_work; /* The workers that their other calls keep busy. */
+	double own_s, warm_s; /* The mean work of a call: as it is, and without cold replicas. */
+	double fan_out, fails;
+	bool is_silent;
+};
+
+struct graph_observer {
+	/* An attempt has ended at the service. `service_s` is its time without the queue. */
+	void (*ended)(void *ctx, const struct graph_service *service, bool ok, double latency_s,
+	    double service_s);
+	/* A client has the last outcome of its call. `latency_s` includes all attempts. */
+	void (*answered)(void *ctx, const struct graph_service *service, bool ok, double latency_s);
+	void *ctx;
+};
+
+struct graph_model;
+
+/* Creates the services with their initial instances. It borrows `scenario`. Models with the same
+ * seed get the same calls from their clients, however they are scaled. */
+struct graph_model *graph_model_new(const struct sim_scenario *scenario, uint64_t seed,
+    struct graph_observer observer);
+/* Frees a model. */
+void graph_model_free(struct graph_model *model);
+/* Returns the service with the index `i`, which the model owns. */
+struct graph_service *graph_model_service(struct graph_model *model, size_t i);
+/* Runs all services for one second. Returns false, and cannot go on, above GRAPH_MODEL_CALLS_MAX. */
+bool graph_model_step(struct graph_model *model);
+
+/* Returns the key of the target of the service `name`, as a C string in `arena`. */
+struct str sim_service_key(struct arena *arena, struct str name);
+
+/* Implements sim_run_scenario() for a scenario with services. */
+MUST_CHECK enum err graph_run(const struct sim_scenario *scenario,
+    const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
+
 /* The load and the service of a trace run (trace_model.c) */
 
 struct trace_load { /* Generates the offered load, step by step. */
@@ -306,8 +363,11 @@ bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
  * decision. A policy's failure is left to the next tick. */
 bool sim_object_event(struct sim_object *sim_object, int64_t at_ms,
     const struct pipeline_observed *observed, struct tick_result *ret);
-/* Runs that tick, like driver_tick(). Returns ERR_EVAL if the policy or one of its packages
- * failed. A real cluster would continue, but the policy's author needs to know. */
+/* Returns ERR_EVAL if the policy or one of its packages has failed for the object `key`. A real
+ * cluster would continue, but the policy's author needs to know. */
+MUST_CHECK enum err sim_check_result(const char *key, const struct tick_result *result,
+    struct diag *diag);
+/* Runs the object's tick like driver_tick(), and returns the verdict of sim_check_result(). */
 MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
     const struct pipeline_observed *observed, struct tick_result *ret, struct diag *diag);
 /* Passes a change to the `decided` callback, if there is one. */
@@ -321,6 +381,9 @@ void sim_object_notify(const struct sim_object *sim_object, int64_t at_s, const 
  * instances, which may be 0. The reporter borrows `sim`. */
 struct reporter *reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row,
     size_t n_instances);
+
+/* Does the same for an array of targets. The caller sets the key of each report_series. */
+struct reporter *reporter_new_for_targets(struct sim_ctx *sim, struct value rows);
 
 /* Frees a reporter and its window store. */
 void reporter_free(struct reporter *reporter);

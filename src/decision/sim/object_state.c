@@ -24,14 +24,19 @@ sim_object_spec(const struct sim_ctx *loop, enum row_object kind)
 	    spec);
 }
 
+struct str
+sim_service_key(struct arena *arena, struct str name)
+{
+	return str_from_c(arena_printf(arena, "eu/loop/deployment/" STR_FMT, STR_ARG(name)));
+}
+
 static const char *
 build_key(const struct sim_ctx *loop, enum row_object kind)
 {
 	const char *key = loop->options->key, *at;
 
 	if (key == NULL)
-		key = arena_printf(loop->arena, "eu/loop/deployment/" STR_FMT,
-		    STR_ARG(loop->scenario->name));
+		key = sim_service_key(loop->arena, loop->scenario->name).p;
 	if (kind == ROW_TARGET)
 		return key;
 	at = strchr(strchr(key, '/') + 1, '/'); /* The slash after the namespace. */
@@ -119,23 +124,21 @@ sim_object_event(struct sim_object *sim_object, int64_t at_ms,
 }
 
 enum err
-sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *observed,
-    struct tick_result *ret, struct diag *diag)
+sim_check_result(const char *key, const struct tick_result *result, struct diag *diag)
 {
-	driver_tick(&sim_object->driver, &sim_object->tick, observed, sim_object->tick_arena, ret);
-	if (ret->rules.failures.n != 0) {
-		const struct rule_failure *failure = &ret->rules.failures.items[0];
+	if (result->rules.failures.n != 0) {
+		const struct rule_failure *failure = &result->rules.failures.items[0];
 
-		return err_set(diag, ERR_EVAL, "%s: %s:%u: %s", sim_object->key,
-		    failure->origin.file, failure->origin.line, failure->text);
+		return err_set(diag, ERR_EVAL, "%s: %s:%u: %s", key, failure->origin.file,
+		    failure->origin.line, failure->text);
 	}
-	switch (ret->failure) {
+	switch (result->failure) {
 	case TICK_ERROR:
 	case TICK_OUT_OF_FUEL:
 	case TICK_UNUSABLE:
 	case TICK_BAD_SPEC:
 	case TICK_BAD_MEMORY:
-		return err_set(diag, ERR_EVAL, "%s: %s", sim_object->key, ret->text);
+		return err_set(diag, ERR_EVAL, "%s: %s", key, result->text);
 	case TICK_OK:
 	case TICK_NOT_EVALUATED:
 	case TICK_NO_POLICY:
@@ -144,6 +147,14 @@ sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *o
 		break;
 	}
 	return OK;
+}
+
+enum err
+sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *observed,
+    struct tick_result *ret, struct diag *diag)
+{
+	driver_tick(&sim_object->driver, &sim_object->tick, observed, sim_object->tick_arena, ret);
+	return sim_check_result(sim_object->key, ret, diag);
 }
 
 void

@@ -4,6 +4,8 @@
 
 #include <math.h>
 
+#include "api/wire/wire.h"
+#include "base/name_validation.h"
 #include "base/typo_suggest.h"
 #include "rego/tool.h"
 #include "value/duration.h"
@@ -197,29 +199,205 @@ text_read(const struct reader *r, const char *at, struct value v, struct str *re
 }
 
 static enum err
+scenario_member_read(const struct reader *r, const char *at, const struct value_pair *pair,
+    struct sim_scenario *ret)
+{
+	struct str key = value_str(pair->key);
+	const char *name = child_path(r, at, key);
+
+	if (str_eq_c(key, "events"))
+		return events_read(r, name, pair->val, ret);
+	if (str_eq_c(key, "about"))
+		return text_read(r, name, pair->val, &ret->about);
+	if (str_eq_c(key, "circuit"))
+		return spec_read(r, name, ROW_CIRCUIT, pair->val, &ret->circuit);
+	if (str_eq_c(key, "target"))
+		return spec_read(r, name, ROW_TARGET, pair->val, &ret->target);
+	return member_read(r, at, pair, scenario_keys, ARRAY_LEN(scenario_keys), ret);
+}
+
+/* The services of a call graph */
+
+/* The keys that the graph model has. A scenario's own are the defaults of its services. */
+static const char *const graph_keys[] = { "duration", "from", "to", "load", "instances",
+	"max_queue_time", "timeout", "tries", "startup", "workers", "call_duration",
+	"server_metrics", "warm_up", "cold_capacity", "actuation_delay", "drain_time", "parallel",
+	NULL };
+static const char *const graph_event_keys[] = { "from", "to", "load", "ramp", "capacity", "fails",
+	"surge", "blocked_time", "no_metrics", "call_duration", "cheap_requests",
+	"abandoned_requests", "fan_out", NULL };
+enum { CALLS_PER_CALL_MAX = 100 };
+
+/* Rejects a key that is set in `values`, but that the graph model would ignore. */
+static enum err
+check_graph_keys(const struct reader *r, const char *at, const void *values, const struct key *keys,
+    size_t n, const char *const *allowed)
+{
+	for (size_t i = 0; i < n; i++) {
+		const char *const *name = allowed;
+		double value;
+
+		memcpy(&value, (const char *)values + keys[i].offset, sizeof(value));
+		while (*name != NULL && strcmp(*name, keys[i].name) != 0)
+			name++;
+		if (*name == NULL && value != keys[i].initial)
+			return invalid(r, at,
+			    arena_printf(r->arena,
+				"%s does not apply to the services of a call graph", keys[i].name));
+	}
+	return OK;
+}
+
+static enum err
+check_service(const struct reader *r, const char *at, const struct sim_scenario *s)
+{
+	enum err e = check_graph_keys(r, at, s, scenario_keys, ARRAY_LEN(scenario_keys),
+	    graph_keys);
+
+	for (size_t i = 0; e == OK && i < s->n_events; i++)
+		e = check_graph_keys(r, arena_printf(r->arena, "%s.events[%zu]", at, i),
+		    &s->events[i], event_keys, ARRAY_LEN(event_keys), graph_event_keys);
+	if (e == OK && (s->workers == 0 || value_defined(s->circuit)))
+		e = invalid(r, at, "a service needs the key workers, and has no circuit");
+	return e;
+}
+
+static enum err
+service_find(const struct reader *r, const char *at, struct value services, struct value name,
+    size_t *ret)
+{
+	for (size_t i = 0; i < services.len; i++) {
+		if (value_eq(services.pairs[i].key, name)) {
+			*ret = i;
+			return OK;
+		}
+	}
+	return invalid(r, at,
+	    arena_printf(r->arena, "expected the name of one of the scenario's services, got %.*s",
+		name.tag == VALUE_STRING ? (int)MIN(name.len, 100u) : 0,
+		name.tag == VALUE_STRING ? name.text : ""));
+}
+
+static enum err
+calls_read(const struct reader *r, const char *at, struct value services, struct value v,
+    struct sim_scenario *ret)
+{
+	struct sim_edge *calls;
+
+	if (v.tag != VALUE_OBJECT)
+		return invalid(r, at, "must be an object, such as {catalog: 1, cart: 0.5}");
+	calls = arena_array(r->arena, v.len, sizeof(*calls));
+	for (uint32_t i = 0; i < v.len; i++) {
+		const char *path = child_path(r, at, value_str(v.pairs[i].key));
+		enum err e = service_find(r, path, services, v.pairs[i].key, &calls[i].service);
+
+		if (e != OK)
+			return e;
+		calls[i].ratio = value_is_number(v.pairs[i].val) ? value_to_double(v.pairs[i].val) :
+								   -1;
+		if (!(calls[i].ratio >= 0 && calls[i].ratio <= CALLS_PER_CALL_MAX))
+			return invalid(r, path,
+			    arena_printf(r->arena, "must be a number of calls from 0 to %d",
+				CALLS_PER_CALL_MAX));
+	}
+	ret->calls = calls;
+	ret->n_calls = v.len;
+	return OK;
+}
+
+/* Reads a service's target. Its `depends_on` has names of services, and defaults to its `calls`. */
+static enum err
+service_target_read(const struct reader *r, const char *at, struct value services,
+    struct value spec, struct sim_scenario *ret)
+{
+	struct value names = wire_get(spec, "depends_on"), *keys;
+	size_t n = value_defined(names) ? names.len : ret->n_calls;
+
+	if (spec.tag != VALUE_OBJECT || (value_defined(names) && names.tag != VALUE_ARRAY))
+		return spec_read(r, at, ROW_TARGET, spec, &ret->target);
+	keys = arena_array(r->arena, n, sizeof(*keys));
+	for (size_t i = 0; i < n; i++) {
+		size_t callee = value_defined(names) ? 0 : ret->calls[i].service;
+
+		if (value_defined(names) &&
+		    service_find(r, child_path(r, at, STR("depends_on")), services, names.items[i],
+			&callee) != OK)
+			return ERR_INVAL;
+		keys[i] = value_string(sim_service_key(r->arena,
+		    value_str(services.pairs[callee].key)));
+	}
+	return spec_read(r, at, ROW_TARGET,
+	    value_object_with(r->arena, spec, value_string_c("depends_on"), value_array(keys, n)),
+	    &ret->target);
+}
+
+static enum err
+service_read(const struct reader *r, const char *at, struct value services, struct value v,
+    struct sim_scenario *ret)
+{
+	struct value target = wire_get(v, "target");
+	enum err e = OK;
+
+	if (v.tag != VALUE_OBJECT || !name_is_valid(NAME_ID, ret->name))
+		return invalid(r, at, "must be an object, whose name can be that of a target");
+	for (uint32_t i = 0; e == OK && i < v.len; i++) {
+		struct str key = value_str(v.pairs[i].key);
+
+		if (str_eq_c(key, "calls"))
+			e = calls_read(r, child_path(r, at, key), services, v.pairs[i].val, ret);
+		else if (!str_eq_c(key, "target"))
+			e = scenario_member_read(r, at, &v.pairs[i], ret);
+	}
+	if (e == OK && value_defined(target))
+		e = service_target_read(r, child_path(r, at, STR("target")), services, target, ret);
+	return e == OK ? check_service(r, at, ret) : e;
+}
+
+static enum err
+services_read(const struct reader *r, const char *at, struct value v, struct sim_scenario *ret)
+{
+	struct sim_scenario *services;
+	enum err e = OK;
+
+	if (v.tag != VALUE_OBJECT || v.len == 0 || v.len > SIM_SERVICES_MAX)
+		return invalid(r, at,
+		    arena_printf(r->arena, "must be an object of 1 to %d services",
+			SIM_SERVICES_MAX));
+	services = arena_array(r->arena, v.len, sizeof(*services));
+	for (uint32_t i = 0; e == OK && i < v.len; i++) {
+		struct str name = value_str(v.pairs[i].key);
+
+		services[i] = *ret;
+		services[i].name = str_from(arena_strndup(r->arena, name.p, name.len), name.len);
+		services[i].load = 0; /* Most services have no clients of their own. */
+		services[i].n_services = 0;
+		e = service_read(r, child_path(r, at, name), v, v.pairs[i].val, &services[i]);
+	}
+	ret->services = services;
+	ret->n_services = v.len;
+	return e;
+}
+
+/* Whole scenarios */
+
+static enum err
 scenario_read(const struct reader *r, const char *at, struct value v, struct sim_scenario *ret)
 {
+	struct value services = wire_get(v, "services");
 	enum err e = OK;
 
 	if (v.tag != VALUE_OBJECT)
 		return invalid(r, at, "must be an object");
-	for (uint32_t i = 0; e == OK && i < v.len; i++) {
-		const struct value_pair *pair = &v.pairs[i];
-		struct str key = value_str(pair->key);
-		const char *name = child_path(r, at, key);
-
-		if (str_eq_c(key, "events"))
-			e = events_read(r, name, pair->val, ret);
-		else if (str_eq_c(key, "about"))
-			e = text_read(r, name, pair->val, &ret->about);
-		else if (str_eq_c(key, "circuit"))
-			e = spec_read(r, name, ROW_CIRCUIT, pair->val, &ret->circuit);
-		else if (str_eq_c(key, "target"))
-			e = spec_read(r, name, ROW_TARGET, pair->val, &ret->target);
-		else
-			e = member_read(r, at, pair, scenario_keys, ARRAY_LEN(scenario_keys), ret);
-	}
-	return e;
+	for (uint32_t i = 0; e == OK && i < v.len; i++)
+		if (!str_eq_c(value_str(v.pairs[i].key), "services"))
+			e = scenario_member_read(r, at, &v.pairs[i], ret);
+	if (e != OK || !value_defined(services))
+		return e;
+	if (strcmp(at, "all") == 0)
+		return invalid(r, "all.services", "belongs in a scenario");
+	if (ret->n_events != 0 || value_defined(ret->target) || value_defined(wire_get(v, "load")))
+		return invalid(r, at, "with services, load, events and target belong to a service");
+	return services_read(r, child_path(r, at, STR("services")), services, ret);
 }
 
 static enum err
@@ -239,6 +417,8 @@ check_model(const struct reader *r, const char *at, const struct sim_scenario *s
 {
 	bool is_too_slow = s->timeout_s > CALL_MODEL_TIME_MAX_S;
 
+	if (s->n_services != 0)
+		return check_time_range(r, at, s);
 	if (s->workers != 0 &&
 	    (value_defined(s->circuit) || s->timeout_s < 1 || s->tries > WORKER_MODEL_TRIES_MAX))
 		return invalid(r, at,

@@ -39,12 +39,18 @@ enum {
 	SIM_SCENARIOS_MAX = 1000, /* Per file. */
 	SIM_SCENARIO_EVENTS_MAX = 32, /* Per scenario. */
 	SIM_INSTANCES_MAX = 1000,
+	SIM_SERVICES_MAX = 32, /* Per scenario. */
 };
 
 /* A change of load or a fault, from `from_s` to `to_s`. */
 struct sim_event {
 #define EVENT_KEY(field, ...) double field;
 #include "decision/sim/scenario.def"
+};
+
+struct sim_edge { /* The calls of one service to another. */
+	size_t service; /* The callee's index among the scenario's services. */
+	double ratio; /* Its mean number of calls for each call of the caller. */
 };
 
 struct sim_scenario {
@@ -55,6 +61,12 @@ struct sim_scenario {
 	struct value circuit, target;
 	struct sim_event events[SIM_SCENARIO_EVENTS_MAX];
 	size_t n_events;
+	/* The services of a call graph, sorted by name. Each is described like a scenario, and its
+	 * name is also a C string. One without a target keeps its size. */
+	const struct sim_scenario *services;
+	size_t n_services;
+	const struct sim_edge *calls; /* Of such a service. */
+	size_t n_calls;
 };
 
 struct sim_scenarios {
@@ -64,7 +76,7 @@ struct sim_scenarios {
 
 /* Parses {"all": {...}, "scenarios": {NAME: {...}}} from YAML or JSON into
  * `arena`. `all` gives defaults for every scenario. The keys are those of
- * scenario.def, `about` (a string), `events` (an array), and the specs
+ * scenario.def, `about` (a string), `events` (an array), `services` (an object), and the specs
  * `circuit` and `target`. Returns ERR_INVAL with the offending key and line, or
  * ERR_LIMIT above SIM_FILE_MAX. */
 MUST_CHECK enum err sim_scenarios_read(struct arena *arena, struct str text, const char *file,
@@ -133,7 +145,7 @@ struct sim_step {
 /* A change of the target's size or of a circuit's state. */
 struct sim_decision {
 	int64_t at_s;
-	const char *object; /* "target", "circuit" or "circuit of i-2". */
+	const char *object; /* "target", "circuit", "circuit of i-2" or the name of a service. */
 	struct value previous, current; /* Counts, or "closed", "open", "half_open". */
 	struct str reason;
 };
@@ -141,6 +153,7 @@ struct sim_decision {
 /* What a plain autoscaler reads from the worker model's metrics. Each is a total over
  * the replicas, and negative if it is unknown. */
 struct sim_signals {
+	size_t service; /* In a call graph, the index of the service. */
 	double rate; /* Calls per second. */
 	double in_service; /* Concurrent calls, by Little's law. */
 	double cpu;
@@ -160,11 +173,16 @@ struct sim_run_options {
 	/* Optional. Called for each second, in order, after its calls have ended
 	 * and its decisions were passed on. `note` is the breaker's, or "". */
 	void (*second)(void *ctx, int64_t at_s, const struct sim_second *second, const char *note);
-	/* Optional. Scales the worker model if there is no `scaler`: returns the desired
-	 * replicas at the start of each second. */
+	/* Optional. In a call graph, it is called for each service before `second`, which has the
+	 * calls of all clients and the replicas of all targets. */
+	void (*service_second)(void *ctx, int64_t at_s, size_t service,
+	    const struct sim_second *second);
+	/* Optional. Scales the worker model, or each target of a call graph, if there is no `scaler`:
+	 * returns the desired replicas at the start of each second. */
 	unsigned (*baseline)(void *ctx, int64_t at_s, const struct sim_signals *signals,
 	    unsigned desired);
-	/* Optional. Called for each step, in order. */
+	/* Optional. Called for each step, in order. A call graph has only the last outcome of each
+	 * client's call, whose `process` is the index of the service. */
 	void (*step)(void *ctx, const struct sim_step *step);
 	/* Optional. Called for each of Regent's decisions, which is valid only
 	 * during the call. */
@@ -191,7 +209,8 @@ struct sim_run_result {
 	unsigned opened; /* Openings of the circuit. */
 };
 
-/* Runs the scenario. Returns ERR_EVAL if the policy fails. */
+/* Runs the scenario. Returns ERR_EVAL if the policy fails, and ERR_LIMIT if the services of a call
+ * graph multiply their calls beyond what can be simulated. */
 MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
