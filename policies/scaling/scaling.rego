@@ -425,16 +425,11 @@ limit_text := sprintf("a measured limit of %v", [short(limit)]) if input.capacit
 
 else := sprintf("concurrency %v", [limit])
 
-# Returns true if `rate` is that of the calls which a caller holds back.
-is_on_its_way(rate) if rate == input.arrivals.expected_rate
-
-rate_text := sprintf("%v calls/s with those that wait at %s", [short(call_rate), input.arrivals.caller]) if is_on_its_way(call_rate)
-
-else := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rate > 1.05 * input.capacity.rate
+rate_text := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rate > 1.05 * input.capacity.rate
 
 else := sprintf("%v calls/s", [short(call_rate)])
 
-arrival_text := sprintf("%v calls/s are on their way from %s", [short(arrival_rate), input.arrivals.caller]) if is_on_its_way(arrival_rate)
+arrival_text := sprintf("%v calls/s arrive or are on their way from %s,", [short(arrival_rate), input.arrivals.caller]) if input.arrivals.caller
 
 else := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == input.arrivals.rate
 

@@ -465,7 +465,8 @@ advance_episode(struct capacity *c, const struct observation *o, const struct fo
 	const struct episode_input in = {
 		.symptom = c->symptom,
 		.is_measured = o->recent.steps != 0,
-		.is_only_slowness = symptom_is_only_slowness(c, o),
+		.is_only_slowness = symptom_is_only_slowness(c, o) &&
+		    !symptom_stalls_callers(c, o, s),
 		.is_incurable = is_incurable(c, o, s),
 		.span_steps = observation_span(o),
 		.startup_steps = startup_s / FORECAST_STEP_S,

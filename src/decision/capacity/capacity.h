@@ -67,9 +67,10 @@ struct forecast_sample {
 	uint32_t size_before_burst; /* As `from` in struct burst. */
 	struct trial trial; /* As the last tick left it. */
 
-	/* The callees */
+	/* The call graph */
+	bool has_waiting_callers; /* As in struct graph_input. */
 	enum callee_trouble callee;
-	double callee_added_s; /* As `added_s` in struct graph_input. */
+	double waiting_call_s; /* As `call_s` in struct graph_input. */
 };
 
 /* The fields of input.capacity, which policy/schema/scaling-input.json describes. A number that

@@ -315,6 +315,11 @@ bool symptom_has_lost_calls(const struct capacity *c, const struct observation *
 /* Returns true if the calls take longer, and the load does not explain the symptom. */
 bool symptom_is_only_slowness(const struct capacity *c, const struct observation *o);
 
+/* Returns true if calls that have become much slower stall the target's callers, and no step has
+ * been taken against that yet. */
+bool symptom_stalls_callers(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample);
+
 /* Returns true if the replicas seem full, but no call suffers and the goodput has not risen. */
 bool symptom_is_only_computed(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);

@@ -3,6 +3,10 @@
 
 #define SCALE_IN_STEP 0.9
 #define LARGE_STEP 2.0
+#define CALLEE_STEP 3.0 /* From 70%, it serves all calls that have become four times as slow. */
+/* A caller is sized for at most this multiple of its normal time, however long it waits for a
+ * callee. With a slow database, 3 lost up to a quarter more calls, and 8 saved none. */
+#define WAITING_TIME_MAX 6.0
 
 static uint32_t
 to_replicas(double n)
@@ -11,16 +15,32 @@ to_replicas(double n)
 	return (uint32_t)bounded(ceil(n - 1e-6), 0, SCALE_REPLICAS_MAX);
 }
 
+/* Returns the time of a call while a callee is in trouble. Retries multiply both the time and the
+ * calls at every tier, so the added time is bounded, and counts only for the usual calls. */
+static double
+time_with_callee_s(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	const struct baseline *b = &c->baseline;
+	double added_s = MIN(s->waiting_call_s, WAITING_TIME_MAX * b->normal_s) - b->normal_s;
+	/* Fewer calls end while the workers wait, although no fewer arrive. */
+	double in_service = MAX(o->demand, b->rate) * b->normal_s + b->rate * added_s;
+
+	return added_s > 0 && o->demand > 0 ? MAX(b->call_s, in_service / o->demand) : b->call_s;
+}
+
 /* Returns the time of a call to size for. A target that has never been healthy has only a time
  * that includes its queue, which counts up to the replicas' limit. */
 static double
-call_time_s(const struct capacity *c, const struct observation *o)
+call_time_s(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	const struct reading *r = &o->recent;
 
 	/* The policy has no formula without this time. */
 	if (!rule_acts(CONTROL_RULE_FORMULA, true))
 		return 0;
+	if (c->baseline.call_s > 0 && s->callee != CALLEE_CALM)
+		return time_with_callee_s(c, o, s);
 	if (c->baseline.call_s > 0 || r->offered == 0)
 		return c->baseline.call_s;
 	return MIN(r->call_s, capacity_limit(c) * c->record.size / r->offered);
@@ -84,6 +104,15 @@ has_free_workers(const struct capacity *c, const struct observation *o,
 	return s->is_queue_empty && (s->has_queued || capacity_has_normal_time(c, s));
 }
 
+/* Returns true if the symptom is that of a callee. Without a limit, the formula cannot provide the
+ * workers for a lasting wait, so steps must. */
+static bool
+leaves_step_to_callee(const struct capacity *c, const struct forecast_sample *s)
+{
+	return s->callee == CALLEE_EXPLAINS ||
+	    (s->callee == CALLEE_KEEPS_WORKERS && capacity_limit(c) > 0);
+}
+
 static bool
 is_step_due(const struct capacity *c, const struct observation *o)
 {
@@ -126,47 +155,20 @@ next_step(const struct capacity *c, const struct observation *o)
 	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
 }
 
-/* Returns the size for calls that take `call_s`, or 0 if the present one has room for them. That
- * time may include the wait for a saturated dependency, so the step is bounded, and a trial judges
- * it. */
-static uint32_t
-measured_step(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s, double call_s)
-{
-	double plan = FORECAST_UTILIZATION * capacity_limit(c), size = c->mitigation.measured_size;
-	/* Fewer calls end while the queue fills, although no fewer arrive. */
-	double rate = MAX(o->demand, c->baseline.rate);
-	double need = plan > 0 ? rate * call_s / plan : 0;
-
-	if (need <= s->tolerance * size)
-		return 0;
-	return to_replicas(bounded(need, SMALL_STEP * size, LARGE_STEP * size));
-}
-
-/* Returns the step of a target that waits for a callee, or 0. The wait in the callee's queue ends
- * with the callee's own step, but its slower work stays. */
-static uint32_t
-step_for_callee(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s)
-{
-	if (!rule_acts(CONTROL_RULE_SLOWER_CALLEE, s->callee_added_s > 0))
-		return 0;
-	return measured_step(c, o, s,
-	    MIN(c->baseline.normal_s + s->callee_added_s, o->recent.call_s));
-}
-
 /* Returns next_step(), unless a measurement shows a better size. */
 static uint32_t
 choose_step(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
-	double plan = FORECAST_UTILIZATION * capacity_limit(c);
-	/* A time without the queue shows at once how many replicas the calls need. */
-	uint32_t measured = sample_omits_wait(s) ? measured_step(c, o, s, o->recent.call_s) : 0;
+	double plan = FORECAST_UTILIZATION * capacity_limit(c), size = c->mitigation.measured_size;
+	/* Fewer calls end while the queue fills, although no fewer arrive. */
+	double rate = MAX(o->demand, c->baseline.rate);
+	double need = plan > 0 && sample_omits_wait(s) ? rate * o->recent.call_s / plan : 0;
+	double most = (symptom_stalls_callers(c, o, s) ? CALLEE_STEP : LARGE_STEP) * size;
 
-	if (s->callee == CALLEE_EXPLAINS)
-		return step_for_callee(c, o, s);
-	if (rule_acts(CONTROL_RULE_MEASURED_STEP, measured != 0))
-		return measured;
+	/* A time without the queue shows at once how many replicas the calls need. It includes the
+	 * wait for a saturated dependency, so the step is bounded, and a trial judges it. */
+	if (rule_acts(CONTROL_RULE_MEASURED_STEP, need > s->tolerance * size))
+		return to_replicas(bounded(need, SMALL_STEP * size, most));
 	/* With few workers, an ordinary wait for one of them makes healthy replicas look full. */
 	if (rule_acts(CONTROL_RULE_COMPUTED_LOAD, symptom_is_only_computed(c, o, s)))
 		return MIN(next_step(c, o),
@@ -180,7 +182,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 	double bad_share = MAX(o->recent.failed_share, o->recent.slow_share);
 	double weight = call_mix_weight(c);
 	struct capacity_report report = { .rate = o->demand / weight,
-		.call_s = call_time_s(c, o) * weight,
+		.call_s = call_time_s(c, o, s) * weight,
 		.proven = c->baseline.proven,
 		.measured_limit = capacity_measured_limit(c),
 		.symptom = c->symptom,
@@ -200,6 +202,8 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		return report;
 	if (rule_acts(CONTROL_RULE_UNDO, is_serious && c->record.cause.undo_size != 0))
 		report.undo_replicas = c->record.cause.undo_size;
+	if (rule_acts(CONTROL_RULE_DEEPEST_STEP, leaves_step_to_callee(c, s)))
+		return report;
 	if (rule_acts(CONTROL_RULE_STEPS, is_step_due(c, o) && !report.has_free_workers))
 		report.step_replicas = choose_step(c, o, s);
 	return report;

@@ -30,6 +30,9 @@
 #include "decision/capacity/internal.h"
 
 #define WORSE 1.5 /* A tolerated share of bad calls is a symptom again at this multiple. */
+/* At this multiple of the normal time, replicas that ran at 70% end only 57% of their calls. A mean
+ * is that high only if the slower calls have filled most of its step. */
+#define STALLING 2.5
 /* A proxy sends calls to a removed replica for about two seconds. Replacing all replicas within
  * a range of 30 s loses less than this share. */
 #define LOST_AT_REMOVAL 0.1
@@ -166,6 +169,19 @@ symptom_is_only_slowness(const struct capacity *c, const struct observation *o)
 
 	return b->normal_s > 0 && !symptom_is_collapse(c->symptom) &&
 	    r->call_s > WAITING_FACTOR * b->normal_s && r->good < RATE_NOISE * b->rate;
+}
+
+/* The callers take no steps meanwhile, so this target's may come sooner and go further. Its trial
+ * needs a baseline in which the goodput has already fallen, which STALLING ensures. */
+bool
+symptom_stalls_callers(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	bool is_much_slower = sample_omits_wait(s) &&
+	    o->recent.call_s > STALLING * c->baseline.normal_s;
+
+	return rule_acts(CONTROL_RULE_PROMPT_CALLEE,
+	    s->has_waiting_callers && is_much_slower && c->mitigation.phase != MITIGATION_IN_PLACE);
 }
 
 bool

@@ -114,7 +114,4 @@ target_read_windows(struct target_ctx *d, const struct pipeline_observed *observ
 	rates_read(d, key);
 	d->arrivals = window_store_arrivals(tick->windows, key, object_tick_s(object));
 	d->in.arrivals.recent = d->arrivals.recent_rate;
-	/* A burst has not ended while its calls still wait at a caller. */
-	if (d->graph.expected_rate > 0)
-		d->in.arrivals.recent = MAX(d->in.arrivals.recent, d->graph.expected_rate);
 }

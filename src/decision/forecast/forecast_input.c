@@ -206,9 +206,7 @@ callee_trouble(const struct target_ctx *d)
 		return CALLEE_EXPLAINS;
 	if (d->graph.waits_for.len == 0)
 		return CALLEE_CALM;
-	return d->graph.has_waited_long || !rule_acts(CONTROL_RULE_DEEPEST_STEP, true) ?
-	    CALLEE_KEEPS_WORKERS :
-	    CALLEE_EXPLAINS;
+	return d->graph.has_waited_long ? CALLEE_KEEPS_WORKERS : CALLEE_EXPLAINS;
 }
 
 /* The metrics come from the input rather than from the windows, so that they
@@ -238,8 +236,9 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.is_capped = is_capped && !in->observe,
 		.constrained = in->observe || waits_for(d).len != 0 ||
 		    rule_acts(CONTROL_RULE_CEILING_ADDS_NO_HEADROOM, is_capped),
+		.has_waiting_callers = d->graph.has_waiting_callers,
 		.callee = callee_trouble(d),
-		.callee_added_s = d->open_circuit.len != 0 ? 0 : d->graph.added_s,
+		.waiting_call_s = d->graph.call_s,
 		.trial = d->memory->trial };
 
 	if (in->observe && in->ready_known)
@@ -315,12 +314,8 @@ target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 	sample = read_sample(d, metric, forecaster_call_rate(forecaster));
 	if (d->object.tick->learn)
 		forecaster_observe(forecaster, &sample);
-	if (forecaster_predict(forecaster, &sample, &forecast)) {
-		/* The rate of a surge reaches the policy as input.arrivals instead. */
-		if (metric.len == 0 && !d->in.is_surge)
-			forecast.provide = MAX(forecast.provide, d->graph.expected_rate);
+	if (forecaster_predict(forecaster, &sample, &forecast))
 		add_to_input(d, "forecast", forecast_value(arena, &forecast, metric));
-	}
 	if (forecaster_capacity(forecaster, &sample, &capacity))
 		add_to_input(d, "capacity", capacity_value(d, &capacity));
 }

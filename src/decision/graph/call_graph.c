@@ -1,6 +1,4 @@
 /* Reads the calls of the graph's targets at each tick, and answers for one target at a time. */
-#include "api/wire/wire.h"
-#include "decision/capacity/capacity.h"
 #include "decision/graph/internal.h"
 
 enum { PROMPT_INTERVAL_MAX_S = 2 }; /* Rarer scrapes blur the calls of neighboring steps. */
@@ -30,17 +28,7 @@ read_windows(const struct window_store *windows, struct str key, int64_t at_s)
 		.latency_s = arrivals.latency_s,
 		.service_s = arrivals.service_s > 0 ? arrivals.service_s : arrivals.latency_s,
 		.omits_wait = arrivals.service_s > 0 && arrivals.has_queued,
-		.least_demand = arrivals.least_demand,
 	};
-}
-
-/* Returns a number of the policy's input, or 0. */
-static double
-get_number(struct value object, const char *name)
-{
-	struct value number = wire_get(object, name);
-
-	return value_is_number(number) ? MAX(value_to_double(number), 0) : 0;
 }
 
 /* Returns the calls as an evaluation saw them. They are a tick old when the graph uses them. */
@@ -48,9 +36,9 @@ static struct node_reading
 read_input(struct value input)
 {
 	struct value metrics = wire_get(input, "metrics");
-	double rate = get_number(metrics, TICK_QUERY_RATE);
-	double failed_share = MIN(get_number(metrics, "error_rate"), 1);
-	double latency_s = get_number(metrics, "mean_latency_ms") / 1000;
+	double rate = input_number(metrics, TICK_QUERY_RATE);
+	double failed_share = MIN(input_number(metrics, "error_rate"), 1);
+	double latency_s = input_number(metrics, "mean_latency_ms") / 1000;
 
 	return (struct node_reading){
 		.is_known = value_is_number(wire_get(metrics, TICK_QUERY_RATE)),
@@ -88,10 +76,8 @@ call_graph_tick(struct call_graph *graph, const struct window_store *windows, in
 		read_step(graph->nodes.items[i], windows, tick_ns / NS_PER_S);
 		trouble_update(graph->nodes.items[i], tick_ns);
 	}
-	for (size_t i = 0; i < graph->nodes.n; i++) {
+	for (size_t i = 0; i < graph->nodes.n; i++)
 		ratio_learn(graph->nodes.items[i]);
-		excess_update(graph->nodes.items[i]);
-	}
 }
 
 /* Evaluations */
@@ -105,22 +91,12 @@ call_graph_input(const struct call_graph *graph, struct str key, bool is_event)
 	if (node == NULL)
 		return input;
 	input = node->input;
-	if (is_event) {
-		input.expected_rate = node->surge.input.expected_rate;
-		input.usual_rate = node->surge.input.usual_rate;
-		input.caller = node->surge.input.caller;
+	if (is_event && node->surge.caller != NULL) {
+		input.expected_rate = node->surge.expected_rate;
+		input.usual_rate = node->surge.inflow.usual_rate;
+		input.caller = node->surge.caller->key;
 	}
 	return input;
-}
-
-/* Returns the share of its load that the decided size can serve. Calls beyond a ceiling fail at the
- * target, and never reach its callees. */
-static double
-servable_share(const struct tick_result *result)
-{
-	double full_size = FORECAST_UTILIZATION * result->proposed;
-
-	return result->desired < full_size ? result->desired / full_size : 1;
 }
 
 void
@@ -128,25 +104,16 @@ call_graph_note(struct call_graph *graph, struct str key, bool is_event,
     const struct tick_result *result)
 {
 	struct node *node = map_get(&graph->by_key, key);
-	struct node_decision *decision;
-	double rate;
+	bool has_ordered = result->desired > result->before || result->has_unready_replica;
 
 	if (node == NULL || !value_defined(result->input))
 		return;
-	decision = &node->state.decision;
-	if (!is_event) {
-		*decision = (struct node_decision){ .reading = read_input(result->input),
+	if (is_event)
+		excess_note(node, result);
+	else
+		node->state.decision = (struct node_decision){ .reading = read_input(result->input),
 			.has_symptom = result->symptom != SYMPTOM_NONE,
-			.offered = servable_share(result) *
-			    get_number(wire_get(result->input, "capacity"), "rate") };
-		return;
-	}
-	rate = get_number(wire_get(result->input, "arrivals"), "weighted_rate");
-	if (rate == 0)
-		return;
-	node->surge.rate = servable_share(result) * rate;
-	node->surge.is_held_back |= result->piles_up;
-	decision->offered = MAX(decision->offered, node->surge.rate);
+			.is_growing = has_ordered && !result->stuck };
 }
 
 /* Reporting */

@@ -50,16 +50,17 @@ void call_graph_free(struct call_graph *graph);
 
 /* What the other targets of the graph mean for one evaluation. All zeros changes nothing. */
 struct graph_input {
-	/* The calls per second that the target would get if its callers held none back, and the
-	 * key of the caller that adds most to them. The rate is 0 while the callers keep up. */
+	/* In an event, the calls per second that the target would get if its callers held none back,
+	 * and the key of the caller that adds most to them. The rate is 0 while they keep up. */
 	double expected_rate;
 	struct str caller;
-	double usual_rate; /* In a surge, the target's calls per second in the preceding minute. */
+	double usual_rate; /* With those, the target's calls per second in the preceding minute. */
 
 	/* The key of the callee whose trouble explains that of the target, or "". */
 	struct str waits_for;
 	bool has_waited_long; /* That trouble is not about to end. */
-	double added_s; /* What the slower work of callees adds to a call, without their queues. */
+	double call_s; /* The time of a call to size for meanwhile; 0 = the normal one. */
+	bool has_waiting_callers; /* The target is the `waits_for` of a caller. */
 };
 
 /* Measures the step before `tick_ns`, and learns from it. Call it before the targets of a tick are

@@ -21,69 +21,97 @@
 #include "decision/ablation.h"
 #include "decision/graph/internal.h"
 
-enum { SURGE_S = 2, STEP_S = 10 }; /* The times that the rates of an event and of a tick cover. */
-/* Of the expected work. Two proxies are scraped up to a second apart, which can take a sixth from
- * the rise that one of them shows. */
-#define FOLLOWING_SHARE 0.75
-
-struct passed { /* Sums over the callers, in the callee's calls per second. */
-	double ended; /* Due to the calls that they have ended. */
-	double added; /* Due to those that are still to come. */
-	double most; /* The largest part of `added` that is held back, and its caller. */
-	const struct node *caller;
+enum {
+	SURGE_S = 2, /* The time that the rates of an event cover. */
+	IGNORED_CALLS = 4, /* Small counts stray by this many beyond their standard errors. */
 };
 
-static void
-add_caller(struct passed *sum, const struct edge *edge, double added, bool is_held_back)
-{
-	added *= edge_ratio(edge);
-	sum->added += added;
-	if (is_held_back && added > sum->most) {
-		sum->most = added;
-		sum->caller = edge->caller;
-	}
-}
+/* Callers */
 
-/* Returns true if `rate` calls per second of `call_s` bring the work of the `expected` ones, within
- * two standard errors. The work of n calls of a random duration has a variance of up to 2 n. */
+/* Returns true if `rate` would be a surge for replicas that were sized for `usual` calls per second.
+ * This is the test `has_surge` of the default policy. It does not use the real size, because a
+ * caller with replicas to spare also fills up, with calls that wait for its callees. */
 static bool
-is_following(const struct node *callee, double rate, double call_s, double expected, double span_s)
+is_beyond_chance(double rate, double usual)
 {
-	double normal_s = callee->state.trouble.service_s;
-	double weight = call_s > 0 && call_s < normal_s ? call_s / normal_s : 1;
-	double least = FOLLOWING_SHARE * expected;
+	double servable = SURGE_S * usual / FORECAST_UTILIZATION;
 
-	return !rule_acts(CONTROL_RULE_PASSED_WORK,
-	    rate * weight < least - 2 * sqrt(2 * MAX(least, 0) / span_s));
+	return SURGE_S * rate - servable - IGNORED_CALLS > 3 * sqrt(servable);
 }
 
-/* Ticks */
+/* Returns the share of its load that the decided size can serve. Calls beyond a ceiling fail at the
+ * target, and never reach its callees. */
+static double
+servable_share(const struct tick_result *result)
+{
+	double full_size = FORECAST_UTILIZATION * result->proposed;
+
+	return result->desired < full_size ? result->desired / full_size : 1;
+}
 
 void
-excess_update(struct node *node)
+excess_note(struct node *node, const struct tick_result *result)
 {
-	const struct node_reading *r = &node->state.reading;
-	double demand = MAX(r->good, r->least_demand);
-	struct passed sum = { 0 };
+	double rate = input_number(wire_get(result->input, "arrivals"), "weighted_rate");
+	double usual = input_number(wire_get(result->input, "capacity"), "rate");
 
-	for (size_t i = 0; i < node->callers.n; i++) {
-		const struct edge *edge = node->callers.items[i];
-
-		sum.ended += edge_ratio(edge) * edge->caller->state.reading.good;
-		add_caller(&sum, edge, edge->caller->excess, true);
-	}
-	node->excess = MAX(MIN(demand, node->state.decision.offered) - r->good, 0);
-	node->input.expected_rate = 0;
-	node->input.caller = STR("");
-	if (sum.caller == NULL || !is_following(node, r->rate, r->service_s, sum.ended, STEP_S) ||
-	    !rule_acts(CONTROL_RULE_LASTING_EXCESS, true))
+	if (node->surge.caller == NULL && !is_beyond_chance(rate, usual))
 		return;
-	node->input.expected_rate = MIN(r->good, sum.ended) + sum.added;
-	node->input.caller = sum.caller->key;
-	node->excess = MAX(node->excess, node->input.expected_rate - r->good);
+	node->surge.rate = servable_share(result) * rate;
+	node->surge.is_held_back |= result->piles_up;
 }
 
-/* Events */
+/* Callees */
+
+/* Returns true if the callee's calls bring it at least the work of `least` ordinary ones in a
+ * second. */
+static bool
+is_following(const struct node *callee, double least)
+{
+	const struct window_inflow *own = &callee->surge.inflow;
+	double normal_s = callee->state.trouble.service_s;
+	double weight = own->call_s > 0 && own->call_s < normal_s ? own->call_s / normal_s : 1;
+
+	return !rule_acts(CONTROL_RULE_PASSED_WORK, own->rate * weight < least);
+}
+
+/* The rise is added to the callee's usual calls, and not to its present ones. A caller without a
+ * limit passes each call on at once, and its calls pile up only because the callee has them. */
+static void
+expect_surge(struct node *node)
+{
+	struct node_surge *surge = &node->surge;
+	double expected = surge->inflow.usual_rate, least = expected, most_added = 0;
+	const struct node *main_caller = NULL;
+
+	for (size_t i = 0; i < node->callers.n; i++) {
+		const struct node *caller = node->callers.items[i]->caller;
+		double ratio = edge_ratio(node->callers.items[i]);
+		double usual = caller->surge.inflow.usual_rate;
+		double ended = caller->surge.inflow.ended_rate;
+		double rate = MAX(MAX(caller->surge.rate, ended), usual);
+		double added = ratio * (rate - usual);
+		/* Either all of the calls that end have called as usual, or only their usual share.
+		 * The threshold for rule 3 lies in the middle. */
+		double calling_share = rate > 0 ? (1 + usual / rate) / 2 : 1;
+
+		expected += added;
+		least += ratio * (calling_share * ended - usual);
+		if (caller->surge.is_held_back && added > most_added) {
+			most_added = added;
+			main_caller = caller;
+		}
+	}
+	if (!rule_acts(CONTROL_RULE_PASSED_SURGE, main_caller != NULL && is_following(node, least)))
+		return;
+	surge->expected_rate = expected;
+	surge->caller = main_caller;
+	surge->is_held_back = true;
+	/* Its evaluation replaces this. A target that waits for its tick has none. */
+	surge->rate = expected;
+}
+
+/* The walk */
 
 bool
 call_graph_begin_surge(struct call_graph *graph, struct str key, int64_t event_ns,
@@ -101,36 +129,6 @@ call_graph_begin_surge(struct call_graph *graph, struct str key, int64_t event_n
 		.event_ns = event_ns };
 	first->walk_ns = event_ns;
 	return true;
-}
-
-/* The rise is added to the usual calls, and not to the present ones. A caller without a limit
- * passes each call on at once, and its calls pile up only because the callee has them already. */
-static void
-expect_surge(struct node *node)
-{
-	struct node_surge *surge = &node->surge;
-	const struct window_inflow *own = &surge->inflow;
-	struct passed sum = { 0 };
-
-	for (size_t i = 0; i < node->callers.n; i++) {
-		const struct edge *edge = node->callers.items[i];
-		const struct node_surge *caller = &edge->caller->surge;
-		double usual = caller->inflow.usual_rate, ended = caller->inflow.ended_rate;
-
-		sum.ended += edge_ratio(edge) * (ended - usual);
-		add_caller(&sum, edge, MAX(MAX(caller->rate, ended) - usual, 0),
-		    caller->is_held_back);
-	}
-	if (sum.caller == NULL ||
-	    !is_following(node, own->rate, own->call_s, own->usual_rate + sum.ended, SURGE_S) ||
-	    !rule_acts(CONTROL_RULE_PASSED_SURGE, true))
-		return;
-	surge->input.expected_rate = own->usual_rate + sum.added;
-	surge->input.usual_rate = own->usual_rate;
-	surge->input.caller = sum.caller->key;
-	/* The calls also reach the next tier if this target is not evaluated between ticks. */
-	surge->rate = surge->input.expected_rate;
-	surge->is_held_back = true;
 }
 
 struct str

@@ -2,6 +2,8 @@
  * that writes it. */
 #pragma once
 
+#include "api/wire/wire.h"
+#include "decision/capacity/capacity.h"
 #include "decision/graph/call_graph.h"
 
 /* The calls of a target in one step of ten seconds (call_graph.c) */
@@ -14,14 +16,13 @@ struct node_reading {
 	double latency_s; /* The mean time of a call, with its wait; 0 = unknown. */
 	double service_s; /* That time without the wait at a proxy, where one reports it. */
 	bool omits_wait; /* A proxy holds the queue, so that `service_s` has no wait at all. */
-	double least_demand; /* As in struct window_arrivals. */
 };
 
 /* The target's last evaluation (call_graph.c) */
 struct node_decision {
 	struct node_reading reading; /* From its input, for a target whose metrics are queries. */
 	bool has_symptom;
-	double offered; /* The calls per second that it is sized for, as far as its limits allow. */
+	bool is_growing; /* It has ordered replicas that are not ready, and not overdue. */
 };
 
 /* What the callee's calls are for each call of its callers (ratio.c) */
@@ -42,6 +43,8 @@ struct node_trouble {
 	unsigned calm_steps; /* From which those were learned. */
 	int64_t since_ns; /* The start of its trouble; 0 = it has none. */
 	int64_t waits_since_ns, waited_ns; /* The first and the last tick with a `waits_for`. */
+	bool
+	    awaits_replicas; /* The deepest service that it waits for, or else itself, is growing. */
 	double slowdown_s; /* What slower work adds to a call here and below, without any queue. */
 };
 
@@ -50,7 +53,8 @@ struct node_surge {
 	struct window_inflow inflow;
 	double rate; /* The calls per second that it will pass on; 0 = no more than it ends. */
 	bool is_held_back; /* Some of them wait, here or at a caller. */
-	struct graph_input input;
+	double expected_rate; /* As in struct graph_input. */
+	const struct node *caller; /* Likewise, or NULL. */
 };
 
 /* The state that outlives a rebuild of the graph. It has no pointers. */
@@ -76,8 +80,7 @@ struct node {
 	size_t first, end; /* The range of the nodes that are connected to it. */
 	int64_t walk_ns; /* In the first of those nodes, the event of their last walk. */
 	struct node_state state;
-	struct graph_input input; /* Of the last tick. */
-	double excess; /* At that tick, the calls per second that wait here or at a caller. */
+	struct graph_input input; /* Of the last tick (trouble.c). */
 	struct node_surge surge;
 };
 
@@ -93,6 +96,15 @@ static inline bool
 node_is_in_trouble(const struct node *node)
 {
 	return node->state.trouble.since_ns != 0;
+}
+
+/* Returns a number of the policy's input, or 0. */
+static inline double
+input_number(struct value object, const char *name)
+{
+	struct value number = wire_get(object, name);
+
+	return value_is_number(number) ? MAX(value_to_double(number), 0) : 0;
 }
 
 /* Moves a mean of `n` samples, including this one, toward `value`. */
@@ -119,7 +131,7 @@ bool edge_is_refuted(const struct edge *edge);
 /* Judges the last step, and sets the input's `waits_for`. The callees must have been judged. */
 void trouble_update(struct node *node, int64_t tick_ns);
 
-/* The excess of callers (excess.c) */
+/* Surges (excess.c) */
 
-/* Sets the input's `expected_rate` for a tick. The callers must have theirs. */
-void excess_update(struct node *node);
+/* Notes the result of the node's evaluation in an event. */
+void excess_note(struct node *node, const struct tick_result *result);

@@ -19,7 +19,6 @@ enum {
 	SLOPE_SAMPLES_MAX = 100, /* A third of the steps give one, so these take about an hour. */
 	/* A callee that gets no call beside this many of its callers is not called by them. */
 	UNFOLLOWED_CALLS = 1000,
-	STEP_S = 10,
 };
 /* A call that takes longer than this reaches its callee in the next step too often. */
 #define SLOPE_LATENCY_MAX_S 1.5
@@ -51,7 +50,7 @@ learn_slope(struct edge *edge)
 	double change = caller->reading.rate - caller->previous.rate, deviation;
 	/* The standard error of that change for Poisson counts. A smaller change may be an error of
 	 * the measurement, as under a load generator with a fixed rate. */
-	double noise = sqrt((caller->reading.rate + caller->previous.rate) / STEP_S);
+	double noise = sqrt((caller->reading.rate + caller->previous.rate) / FORECAST_STEP_S);
 
 	if (!has_prompt_steps(edge->caller) || !has_prompt_steps(edge->callee) ||
 	    fabs(change) <= noise)
@@ -106,9 +105,9 @@ bool
 edge_is_refuted(const struct edge *edge)
 {
 	const struct node_ratio *ratio = &edge->callee->state.ratio;
-	double callers_calls = ratio->callers_rate * ratio->steps * STEP_S;
+	double callers_calls = ratio->callers_rate * ratio->steps * FORECAST_STEP_S;
 
-	if (ratio->rate * ratio->steps * STEP_S < 1)
+	if (ratio->rate * ratio->steps * FORECAST_STEP_S < 1)
 		return callers_calls >= UNFOLLOWED_CALLS;
 	return slope_bound(&edge->slope) < REFUTED_SHARE * callee_ratio(edge->callee);
 }

@@ -338,13 +338,7 @@ inherit_input(struct node *node, const struct graph_input *input)
 	if (waits != NULL && waits->state == CALL_EDGE_ACTIVE) {
 		node->input.waits_for = waits->callee->key;
 		node->input.has_waited_long = input->has_waited_long;
-		node->input.added_s = input->added_s;
-	}
-	for (size_t i = 0; i < node->callers.n; i++) {
-		if (!str_eq(node->callers.items[i]->caller->key, input->caller))
-			continue;
-		node->input.caller = node->callers.items[i]->caller->key;
-		node->input.expected_rate = input->expected_rate;
+		node->input.call_s = input->call_s;
 	}
 }
 

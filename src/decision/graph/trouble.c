@@ -14,8 +14,8 @@
  * 1. A callee explains only as much as its ratio allows. One that gets a hundredth of the calls
  *    must not keep the caller from a step against its own slower release.
  * 2. The wait in a callee's queue counts after PATIENCE_S. By then, more replicas are not the cure,
- *    and the caller needs workers for the waiting calls, or its other calls fail too. It gets them
- *    as ordinary steps, which are bounded and must help. Retries therefore cannot multiply them. */
+ *    unless they are still starting. The caller then needs workers for the waiting calls, or its
+ *    other calls fail too. capacity/steps.c bounds them, so that retries cannot multiply them. */
 #include <math.h>
 
 #include "decision/ablation.h"
@@ -28,6 +28,7 @@ enum {
 	NEW_NORMAL_S = 60, /* A target that has no symptom for this long has merely changed. */
 };
 #define SLOWER 1.5 /* As for a symptom (capacity/internal.h). */
+#define UNTIMED_SLOWDOWN_MAX 3.0 /* A doubling from 70% serves calls that are this much slower. */
 #define FAILING_SHARE 0.01 /* What a p99 allows. */
 #define EXPLAINED_SHARE 0.5 /* The callees are then the main cause. */
 
@@ -68,6 +69,18 @@ judge(struct node_state *state, int64_t tick_ns)
 	add_to_mean(&t->latency_s, r->latency_s, t->calm_steps);
 	add_to_mean(&t->service_s, r->service_s, t->calm_steps);
 	add_to_mean(&t->failed_share, r->failed_share, t->calm_steps);
+}
+
+/* A time that includes the wait for a worker cannot tell slower work from a queue. In doubt, the
+ * callers get workers for as much slower work as one step of the callee can serve. */
+static double
+own_slowdown_s(const struct node_state *state)
+{
+	double normal_s = state->trouble.service_s, call_s = state->reading.service_s;
+
+	if (!state->reading.omits_wait)
+		call_s = MIN(call_s, UNTIMED_SLOWDOWN_MAX * normal_s);
+	return MAX(call_s - normal_s, 0);
 }
 
 /* The callees */
@@ -111,10 +124,10 @@ explained_share(const struct node_state *caller, struct effect effect)
 
 /* Returns the callee that explains most of the node's trouble, or NULL unless all of them together
  * are its main cause. */
-static const struct node *
+static struct node *
 find_cause(const struct node *node, double *ret_slowdown_s)
 {
-	const struct node *cause = NULL;
+	struct node *cause = NULL;
 	struct effect sum = { 0 };
 	double most = 0;
 
@@ -137,30 +150,51 @@ find_cause(const struct node *node, double *ret_slowdown_s)
 	return cause;
 }
 
+/* Returns the time to size for while the node waits for a callee, or 0. A proxy reports the time
+ * of the successful calls alone. Those that time out at a callee hold a worker too, and come back as
+ * retries, which the call rate omits. Those that fail at once lower the latency of all calls. */
+static double
+waiting_call_s(const struct node *node)
+{
+	const struct node_trouble *t = &node->state.trouble;
+	const struct node_reading *r = &node->state.reading;
+
+	if (rule_acts(CONTROL_RULE_LASTING_WAIT, node->input.has_waited_long))
+		return MIN(r->service_s / MAX(1 - r->failed_share, FAILING_SHARE), r->latency_s);
+	if (rule_acts(CONTROL_RULE_SLOWER_CALLEE, t->slowdown_s > 0))
+		return MIN(t->service_s + t->slowdown_s, r->service_s);
+	return 0;
+}
+
 void
 trouble_update(struct node *node, int64_t tick_ns)
 {
 	struct node_trouble *t = &node->state.trouble;
-	const struct node_reading *r = &node->state.reading;
 	struct graph_input *input = &node->input;
-	const struct node *cause;
+	struct node *cause;
 	double slowdown_s;
 
+	input->has_waiting_callers = false;
 	judge(&node->state, tick_ns);
 	cause = find_cause(node, &slowdown_s);
 	if (cause != NULL) {
 		if (input->waits_for.len == 0)
 			t->waits_since_ns = tick_ns;
 		t->waited_ns = tick_ns;
+		cause->input.has_waiting_callers = true;
 		input->waits_for = cause->key;
-		input->added_s = t->slowdown_s = slowdown_s;
+		t->slowdown_s = slowdown_s;
 	} else {
-		t->slowdown_s = r->omits_wait ? MAX(r->service_s - t->service_s, 0) : 0;
+		t->slowdown_s = own_slowdown_s(&node->state);
 		if (tick_ns - t->waited_ns >= TROUBLE_READINGS_S * NS_PER_S)
 			input->waits_for = STR("");
 	}
+	t->awaits_replicas = cause != NULL ? cause->state.trouble.awaits_replicas :
+					     node->state.decision.is_growing;
 	if (input->waits_for.len == 0)
-		input->added_s = 0;
-	input->has_waited_long = rule_acts(CONTROL_RULE_LASTING_WAIT,
-	    input->waits_for.len != 0 && tick_ns - t->waits_since_ns >= PATIENCE_S * NS_PER_S);
+		input->has_waited_long = false;
+	else if (tick_ns - t->waits_since_ns >= PATIENCE_S * NS_PER_S &&
+	    !rule_acts(CONTROL_RULE_STARTING_CALLEE, cause == NULL || t->awaits_replicas))
+		input->has_waited_long = true;
+	input->call_s = input->waits_for.len != 0 ? waiting_call_s(node) : 0;
 }

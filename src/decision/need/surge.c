@@ -148,13 +148,13 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 	/* The graph has already checked that the calls which it expects bring work. */
 	double expected = d->graph.expected_rate, weighted = MIN(rate, expected);
 
-	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge && expected == 0)
+	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge)
 		return input;
 	if (rate > expected && value_is_number(call_s))
 		weighted = MAX(weighted, weighted_rate(d, rate, value_to_double(call_s)));
 	return value_object_with(arena, input, value_string_c("arrivals"),
-	    OBJECT(arena, { "caller", target_copy_key(d, d->graph.caller) },
-		{ "expected_rate", expected > 0 ? metric_round(arena, expected) : VALUE_UNDEF },
+	    OBJECT(arena,
+		{ "caller", rate > 0 ? target_copy_key(d, d->graph.caller) : VALUE_UNDEF },
 		{ "interval_s", value_int(a->interval_s) },
 		{ "least_demand",
 		    a->least_demand > 0 ? metric_round(arena, a->least_demand) : VALUE_UNDEF },
