@@ -45,8 +45,6 @@ EXTRA_DIST += \
 	policies/rules/timeouts_test.rego \
 	policies/rules/unusual.rego \
 	policies/rules/unusual_test.rego \
-	policies/rules/upstream.rego \
-	policies/rules/upstream_test.rego \
 	policies/rules/zones.rego \
 	policies/rules/zones_test.rego \
 	policies/scaling/scaling.rego \

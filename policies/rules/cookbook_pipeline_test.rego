@@ -62,15 +62,16 @@ test_highest_headroom_applies if {
 	size(office, 50, {"calendar": {"time_zone": "UTC", "busy": ["2025-03-14"]}}) == 10
 }
 
+by_cpu := {"labels": {"scaling": "hysteresis"}}
+
 test_highest_need_applies if {
-	follower := {"parameters": {"per_upstream_replica": 0.5}}
-	outcome(follower, {"request_rate": 50, "upstream_replicas": 14}, {}).desired == 7
-	outcome(follower, {"request_rate": 50, "upstream_replicas": 2}, {}).desired == 5
+	outcome(by_cpu, {"request_rate": 20, "cpu_avg": 0.7}, {}).desired == 4
+	outcome(by_cpu, {"request_rate": 50, "cpu_avg": 0.7}, {}).desired == 5
 }
 
 test_rule_that_loses_its_metric_blocks_a_scale_in if {
-	series := array.concat([{"request_rate": 10, "upstream_replicas": 8}], a_minute_of({"request_rate": 10}))
-	last_result({"parameters": {"per_upstream_replica": 0.5}}, series, {}).desired == 4
+	series := array.concat([{"request_rate": 10, "cpu_avg": 0.7}], a_minute_of({"request_rate": 10}))
+	last_result(by_cpu, series, {}).desired == 4
 }
 
 test_max_overrules_every_rule if size(object.union(critical, {"max": 5}), 20, {}) == 5

@@ -429,6 +429,10 @@ rate_text := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rat
 
 else := sprintf("%v calls/s", [short(call_rate)])
 
+time_text := sprintf("%v s, due to %s,", [short(input.capacity.call_time_s), input.capacity.waits_for]) if input.capacity.waits_for
+
+else := sprintf("%v s", [short(input.capacity.call_time_s)])
+
 arrival_text := sprintf("%v calls/s arrive or are on their way from %s,", [short(arrival_rate), input.arrivals.caller]) if input.arrivals.caller
 
 else := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == input.arrivals.rate
@@ -488,6 +492,8 @@ reasons contains symptom_text if {
 	not response
 }
 
+reasons contains sprintf("%s is in trouble, or has just been", [input.capacity.waits_for]) if not holds.symptom
+
 reasons contains sprintf("%v%% of the calls are rejected", [percent(rejected)]) if rejected > 0.01
 
 reasons contains sprintf("no scale-in without %s", [concat(", ", missing)]) if holds.missing_metrics
@@ -525,7 +531,7 @@ else := ""
 
 cause := sprintf("%s and the ready replicas can serve %v, so the load needs %s", [arrival_text, short(ready_capacity), size_text]) if "surge" in winners
 
-else := sprintf("the load needs %s (%s x %v s at %v%% of %s)", [size_text, rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text]) if {
+else := sprintf("the load needs %s (%s x %s at %v%% of %s)", [size_text, rate_text, time_text, percent(utilization), limit_text]) if {
 	"concurrency" in winners
 	call_rate > 0
 }

@@ -199,7 +199,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
 guide_topics = agents autoscaling circuit-breaking client-library \
-	disaster-recovery envoy failure-modes first-service forecasting high-availability \
+	call-graphs disaster-recovery envoy failure-modes first-service forecasting high-availability \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	notifications runbooks \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \

@@ -99,25 +99,15 @@ def test_freeze_holds_both_directions_until_it_ends(site):
 
 
 def test_needs_size_targets_without_a_goal(site):
-    follower = add(
-        site,
-        "follower",
-        8,
-        None,
-        metrics=[{"name": "upstream_replicas", "aggregate": "max"}],
-        parameters={"per_upstream_replica": 0.5},
-    )
     busy = add(site, "busy", 3, None, metrics=[], max=4, labels={"scaling": "hysteresis"})
     slow = add(site, "slow", 3, None, metrics=[], max=4, labels={"traffic": "interactive"})
 
     def report():
-        site.agent.post("/v1/signals", {"target": "follower", "gauges": {"upstream_replicas": 10}})
         site.agent.post("/v1/signals", {"target": "busy", "cpu": 2.8 / busy.size()})
         duration_ms = 400 if slow.size() == 3 else 100
         site.agent.outcomes(*[{"target": "slow", "ok": True, "duration_ms": duration_ms}] * 20)
 
     site.reports.append(report)
-    assert_decided_by(follower, 5, "the size of the upstream service")
     assert_decided_by(busy, 4, "CPU is at least 60%")
     slow.wait_decided(4)
 

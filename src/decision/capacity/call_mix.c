@@ -170,6 +170,7 @@ call_mix_weigh(const struct capacity *c, const struct forecast_sample *real)
 	s.rejected *= s.weight;
 	s.least_demand *= s.weight;
 	s.latency_s /= s.weight;
+	s.slowed_call_s /= s.weight;
 	s.waiting_call_s /= s.weight;
 	return s;
 }

@@ -70,7 +70,7 @@ struct forecast_sample {
 	/* The call graph */
 	bool has_waiting_callers; /* As in struct graph_input. */
 	enum callee_trouble callee;
-	double waiting_call_s; /* As `call_s` in struct graph_input. */
+	double slowed_call_s, waiting_call_s; /* As in struct graph_input. */
 };
 
 /* The fields of input.capacity, which policy/schema/scaling-input.json describes. A number that

@@ -263,6 +263,23 @@ capacity_fails_fast(const struct capacity *c, const struct forecast_sample *s)
 	    times_failed_calls && s->error_share > BAD_FEW && holds_fewer_calls);
 }
 
+/* Returns the calls per second while a queue fills. Fewer calls end then, although no fewer arrive. */
+static inline double
+capacity_held_rate(const struct capacity *c, const struct observation *o)
+{
+	return MAX(o->demand, c->baseline.rate);
+}
+
+/* Returns true if the slower work of a callee is part of the time to size for. */
+static inline bool
+capacity_has_slower_callee(const struct capacity *c, const struct forecast_sample *s)
+{
+	double call_s = c->baseline.call_s;
+
+	return rule_acts(CONTROL_RULE_SLOWER_CALLEE,
+	    call_s > 0 && s->slowed_call_s > WAITING_FACTOR * call_s);
+}
+
 /* Returns true for a mild symptom that has outlasted the readings. */
 static inline bool
 capacity_has_lasting_symptom(const struct capacity *c, const struct observation *o)
@@ -315,8 +332,7 @@ bool symptom_has_lost_calls(const struct capacity *c, const struct observation *
 /* Returns true if the calls take longer, and the load does not explain the symptom. */
 bool symptom_is_only_slowness(const struct capacity *c, const struct observation *o);
 
-/* Returns true if calls that have become much slower stall the target's callers, and no step has
- * been taken against that yet. */
+/* Returns true if calls that have just become much slower stall the target's callers. */
 bool symptom_stalls_callers(const struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
 

@@ -3,9 +3,11 @@
 
 #define SCALE_IN_STEP 0.9
 #define LARGE_STEP 2.0
-#define CALLEE_STEP 3.0 /* From 70%, it serves all calls that have become four times as slow. */
+/* A callee's slower work at once multiplies its own size, and that of its callers, by at most this.
+ * From 70%, that serves all calls which have become four times as slow. */
+#define CALLEE_STEP 3.0
 /* A caller is sized for at most this multiple of its normal time, however long it waits for a
- * callee. With a slow database, 3 lost up to a quarter more calls, and 8 saved none. */
+ * callee. With a slow database and retries, a bound of 3 lost a quarter more calls. */
 #define WAITING_TIME_MAX 6.0
 
 static uint32_t
@@ -15,18 +17,17 @@ to_replicas(double n)
 	return (uint32_t)bounded(ceil(n - 1e-6), 0, SCALE_REPLICAS_MAX);
 }
 
-/* Returns the time of a call while a callee is in trouble. Retries multiply both the time and the
- * calls at every tier, so the added time is bounded, and counts only for the usual calls. */
+/* Returns the time to size for if callees make a call take `call_s`: at most `most` times the
+ * normal one. The added time counts only for the usual calls, because retries multiply both the
+ * time and the calls at every tier. */
 static double
-time_with_callee_s(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s)
+time_with_callees_s(const struct capacity *c, const struct observation *o, double call_s,
+    double most)
 {
 	const struct baseline *b = &c->baseline;
-	double added_s = MIN(s->waiting_call_s, WAITING_TIME_MAX * b->normal_s) - b->normal_s;
-	/* Fewer calls end while the workers wait, although no fewer arrive. */
-	double in_service = MAX(o->demand, b->rate) * b->normal_s + b->rate * added_s;
+	double added_s = bounded(call_s, b->normal_s, most * b->normal_s) - b->normal_s;
 
-	return added_s > 0 && o->demand > 0 ? MAX(b->call_s, in_service / o->demand) : b->call_s;
+	return b->normal_s + (o->demand > b->rate ? b->rate / o->demand : 1) * added_s;
 }
 
 /* Returns the time of a call to size for. A target that has never been healthy has only a time
@@ -39,8 +40,9 @@ call_time_s(const struct capacity *c, const struct observation *o, const struct 
 	/* The policy has no formula without this time. */
 	if (!rule_acts(CONTROL_RULE_FORMULA, true))
 		return 0;
-	if (c->baseline.call_s > 0 && s->callee != CALLEE_CALM)
-		return time_with_callee_s(c, o, s);
+	if (capacity_has_slower_callee(c, s))
+		return MAX(c->baseline.call_s,
+		    time_with_callees_s(c, o, s->slowed_call_s, CALLEE_STEP));
 	if (c->baseline.call_s > 0 || r->offered == 0)
 		return c->baseline.call_s;
 	return MIN(r->call_s, capacity_limit(c) * c->record.size / r->offered);
@@ -104,17 +106,19 @@ has_free_workers(const struct capacity *c, const struct observation *o,
 	return s->is_queue_empty && (s->has_queued || capacity_has_normal_time(c, s));
 }
 
-/* Returns true if the symptom is that of a callee. Without a limit, the formula cannot provide the
- * workers for a lasting wait, so steps must. */
-static bool
-leaves_step_to_callee(const struct capacity *c, const struct forecast_sample *s)
+/* Returns the replicas for the present time of a call, or 0 if that time includes a queue. */
+static double
+measured_need(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
 {
-	return s->callee == CALLEE_EXPLAINS ||
-	    (s->callee == CALLEE_KEEPS_WORKERS && capacity_limit(c) > 0);
+	double plan = FORECAST_UTILIZATION * capacity_limit(c);
+	double rate = capacity_held_rate(c, o);
+
+	return plan > 0 && sample_omits_wait(s) ? rate * o->recent.call_s / plan : 0;
 }
 
 static bool
-is_step_due(const struct capacity *c, const struct observation *o)
+is_step_due(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	const struct episode_record *record = &c->record;
 	const struct mitigation *m = &c->mitigation;
@@ -123,9 +127,13 @@ is_step_due(const struct capacity *c, const struct observation *o)
 	    m->measured_size < record->cause.undo_size &&
 		o->demand < SMALL_STEP * record->cause.rate);
 	bool has_doubled_twice = m->measured_size >= LARGE_STEP * LARGE_STEP * MAX(record->size, 1);
+	/* Full callers hold calls back, so the symptom pauses until they have grown too. */
+	bool was_hidden_by_callers = rule_acts(CONTROL_RULE_PROMPT_CALLEE,
+	    s->has_waiting_callers && measured_need(c, o, s) > s->tolerance * m->measured_size);
 
 	/* A fault that comes and goes seems to yield to every step, and would multiply the size. */
-	if (m->recurrence_steps > 0 && o->recent.good < SMALL_STEP * c->baseline.rate)
+	if (m->recurrence_steps > 0 && o->recent.good < SMALL_STEP * c->baseline.rate &&
+	    !was_hidden_by_callers)
 		return false;
 	/* Calls that fail at once leave no queue, which could hide the effect of a step. */
 	if (symptom_is_collapse(c->symptom))
@@ -155,16 +163,34 @@ next_step(const struct capacity *c, const struct observation *o)
 	return to_replicas((is_small ? SMALL_STEP : LARGE_STEP) * c->mitigation.measured_size);
 }
 
+/* Returns the step against a symptom that a callee explains, or 0. At first, only the callee takes
+ * one. If the trouble lasts, more workers let those calls succeed that do not need the callee. The
+ * trial shows whether there are such calls. */
+static uint32_t
+step_while_waiting(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	double plan = FORECAST_UTILIZATION * capacity_limit(c), need;
+
+	if (!rule_acts(CONTROL_RULE_LASTING_WAIT, s->callee == CALLEE_KEEPS_WORKERS))
+		return 0;
+	if (plan == 0 || c->baseline.normal_s == 0)
+		return next_step(c, o);
+	need = capacity_held_rate(c, o) *
+	    time_with_callees_s(c, o, s->waiting_call_s, WAITING_TIME_MAX) / plan;
+	return need >= SMALL_STEP * c->mitigation.measured_size ? to_replicas(need) : 0;
+}
+
 /* Returns next_step(), unless a measurement shows a better size. */
 static uint32_t
 choose_step(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
 	double plan = FORECAST_UTILIZATION * capacity_limit(c), size = c->mitigation.measured_size;
-	/* Fewer calls end while the queue fills, although no fewer arrive. */
-	double rate = MAX(o->demand, c->baseline.rate);
-	double need = plan > 0 && sample_omits_wait(s) ? rate * o->recent.call_s / plan : 0;
+	double need = measured_need(c, o, s);
 	double most = (symptom_stalls_callers(c, o, s) ? CALLEE_STEP : LARGE_STEP) * size;
 
+	if (rule_acts(CONTROL_RULE_DEEPEST_STEP, s->callee != CALLEE_CALM))
+		return step_while_waiting(c, o, s);
 	/* A time without the queue shows at once how many replicas the calls need. It includes the
 	 * wait for a saturated dependency, so the step is bounded, and a trial judges it. */
 	if (rule_acts(CONTROL_RULE_MEASURED_STEP, need > s->tolerance * size))
@@ -202,9 +228,7 @@ steps_report(const struct capacity *c, const struct observation *o, const struct
 		return report;
 	if (rule_acts(CONTROL_RULE_UNDO, is_serious && c->record.cause.undo_size != 0))
 		report.undo_replicas = c->record.cause.undo_size;
-	if (rule_acts(CONTROL_RULE_DEEPEST_STEP, leaves_step_to_callee(c, s)))
-		return report;
-	if (rule_acts(CONTROL_RULE_STEPS, is_step_due(c, o) && !report.has_free_workers))
+	if (rule_acts(CONTROL_RULE_STEPS, is_step_due(c, o, s) && !report.has_free_workers))
 		report.step_replicas = choose_step(c, o, s);
 	return report;
 }

@@ -179,9 +179,11 @@ symptom_stalls_callers(const struct capacity *c, const struct observation *o,
 {
 	bool is_much_slower = sample_omits_wait(s) &&
 	    o->recent.call_s > STALLING * c->baseline.normal_s;
+	/* A later step may follow one that has only lengthened the wait for a database. */
+	bool is_new = c->episode.steps <= observation_span(o);
 
 	return rule_acts(CONTROL_RULE_PROMPT_CALLEE,
-	    s->has_waiting_callers && is_much_slower && c->mitigation.phase != MITIGATION_IN_PLACE);
+	    s->has_waiting_callers && is_much_slower && is_new);
 }
 
 bool

@@ -238,7 +238,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		    rule_acts(CONTROL_RULE_CEILING_ADDS_NO_HEADROOM, is_capped),
 		.has_waiting_callers = d->graph.has_waiting_callers,
 		.callee = callee_trouble(d),
-		.waiting_call_s = d->graph.call_s,
+		.slowed_call_s = d->graph.slowed_call_s,
+		.waiting_call_s = d->graph.waiting_call_s,
 		.trial = d->memory->trial };
 
 	if (in->observe && in->ready_known)
@@ -286,8 +287,7 @@ capacity_value(const struct target_ctx *d, const struct capacity_report *c)
 	    { "step_replicas", optional_number(arena, c->step_replicas) },
 	    { "symptom", row_text(str_from_c(symptom_names[c->symptom])) },
 	    { "undo_replicas", optional_number(arena, c->undo_replicas) },
-	    { "waits_for",
-		c->symptom != SYMPTOM_NONE ? target_copy_key(d, waits_for(d)) : VALUE_UNDEF });
+	    { "waits_for", target_copy_key(d, waits_for(d)) });
 }
 
 static void

@@ -265,8 +265,12 @@ forecaster_predict(const struct forecaster *f, const struct forecast_sample *s,
 		out.provide += drain_load(f, s);
 	/* The model has learned weighed calls, and a policy sees real ones. */
 	if (!s->forecasts_metric) {
-		double weight = call_mix_weight(&f->capacity);
+		struct forecast_sample weighed = call_mix_weigh(&f->capacity, s);
+		double weight = weighed.weight;
 
+		if (capacity_has_slower_callee(&f->capacity, &weighed))
+			out.provide = MAX(out.provide,
+			    capacity_held_rate(&f->capacity, &f->observation));
 		out.load /= weight;
 		out.expected /= weight;
 		out.provide /= weight;

@@ -59,7 +59,9 @@ struct graph_input {
 	/* The key of the callee whose trouble explains that of the target, or "". */
 	struct str waits_for;
 	bool has_waited_long; /* That trouble is not about to end. */
-	double call_s; /* The time of a call to size for meanwhile; 0 = the normal one. */
+	/* The time of a call meanwhile: with only the slower work of the callees, and with the wait
+	 * in their queues too. Both are 0 otherwise. */
+	double slowed_call_s, waiting_call_s;
 	bool has_waiting_callers; /* The target is the `waits_for` of a caller. */
 };
 

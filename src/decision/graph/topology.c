@@ -328,18 +328,18 @@ sort_nodes(struct call_graph *graph, struct arena *scratch)
 
 /* Keeping what was learned */
 
-/* The input of the last tick stays for the events and explanations until the next one, but only as
- * far as its edges still exist. */
+/* The input of the last tick stays for the events and explanations until the next one, unless the
+ * edge to the callee that it names is gone. */
 static void
 inherit_input(struct node *node, const struct graph_input *input)
 {
 	const struct edge *waits = find_edge(node, input->waits_for);
 
 	if (waits != NULL && waits->state == CALL_EDGE_ACTIVE) {
+		node->input = *input;
 		node->input.waits_for = waits->callee->key;
-		node->input.has_waited_long = input->has_waited_long;
-		node->input.call_s = input->call_s;
 	}
+	node->input.has_waiting_callers = input->has_waiting_callers && node->callers.n != 0;
 }
 
 static bool

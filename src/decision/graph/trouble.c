@@ -150,51 +150,55 @@ find_cause(const struct node *node, double *ret_slowdown_s)
 	return cause;
 }
 
-/* Returns the time to size for while the node waits for a callee, or 0. A proxy reports the time
- * of the successful calls alone. Those that time out at a callee hold a worker too, and come back as
- * retries, which the call rate omits. Those that fail at once lower the latency of all calls. */
-static double
-waiting_call_s(const struct node *node)
+/* Sets the times of a call of a node that waits for a callee. */
+static void
+set_call_times(struct node *node)
 {
 	const struct node_trouble *t = &node->state.trouble;
 	const struct node_reading *r = &node->state.reading;
+	/* A proxy reports the time of the successful calls alone. Calls that time out at a callee
+	 * hold a worker too, and come back as retries, which the call rate omits. */
+	double with_failures_s = r->service_s / MAX(1 - r->failed_share, FAILING_SHARE);
 
-	if (rule_acts(CONTROL_RULE_LASTING_WAIT, node->input.has_waited_long))
-		return MIN(r->service_s / MAX(1 - r->failed_share, FAILING_SHARE), r->latency_s);
-	if (rule_acts(CONTROL_RULE_SLOWER_CALLEE, t->slowdown_s > 0))
-		return MIN(t->service_s + t->slowdown_s, r->service_s);
-	return 0;
+	if (t->slowdown_s > 0)
+		node->input.slowed_call_s = MIN(t->service_s + t->slowdown_s, r->service_s);
+	/* Calls that fail at once hold none, which shows in the latency of all calls. */
+	node->input.waiting_call_s = MIN(with_failures_s, r->latency_s);
 }
 
 void
 trouble_update(struct node *node, int64_t tick_ns)
 {
 	struct node_trouble *t = &node->state.trouble;
-	struct graph_input *input = &node->input;
+	const struct graph_input before = node->input;
 	struct node *cause;
 	double slowdown_s;
+	bool is_overdue;
 
-	input->has_waiting_callers = false;
+	node->input = (struct graph_input){ .waits_for = STR("") };
 	judge(&node->state, tick_ns);
 	cause = find_cause(node, &slowdown_s);
-	if (cause != NULL) {
-		if (input->waits_for.len == 0)
-			t->waits_since_ns = tick_ns;
-		t->waited_ns = tick_ns;
-		cause->input.has_waiting_callers = true;
-		input->waits_for = cause->key;
-		t->slowdown_s = slowdown_s;
-	} else {
+	if (cause == NULL) {
 		t->slowdown_s = own_slowdown_s(&node->state);
-		if (tick_ns - t->waited_ns >= TROUBLE_READINGS_S * NS_PER_S)
-			input->waits_for = STR("");
+		t->awaits_replicas = node->state.decision.is_growing;
+		/* The node's own readings still have the trouble that has just ended. */
+		if (before.waits_for.len != 0 &&
+		    tick_ns - t->waited_ns < TROUBLE_READINGS_S * NS_PER_S) {
+			node->input.waits_for = before.waits_for;
+			node->input.has_waited_long = before.has_waited_long;
+			set_call_times(node);
+		}
+		return;
 	}
-	t->awaits_replicas = cause != NULL ? cause->state.trouble.awaits_replicas :
-					     node->state.decision.is_growing;
-	if (input->waits_for.len == 0)
-		input->has_waited_long = false;
-	else if (tick_ns - t->waits_since_ns >= PATIENCE_S * NS_PER_S &&
-	    !rule_acts(CONTROL_RULE_STARTING_CALLEE, cause == NULL || t->awaits_replicas))
-		input->has_waited_long = true;
-	input->call_s = input->waits_for.len != 0 ? waiting_call_s(node) : 0;
+	if (before.waits_for.len == 0)
+		t->waits_since_ns = tick_ns;
+	t->waited_ns = tick_ns;
+	t->slowdown_s = slowdown_s;
+	t->awaits_replicas = cause->state.trouble.awaits_replicas;
+	is_overdue = tick_ns - t->waits_since_ns >= PATIENCE_S * NS_PER_S &&
+	    !rule_acts(CONTROL_RULE_STARTING_CALLEE, t->awaits_replicas);
+	cause->input.has_waiting_callers = true;
+	node->input.waits_for = cause->key;
+	node->input.has_waited_long = before.has_waited_long || is_overdue;
+	set_call_times(node);
 }
