@@ -1,5 +1,6 @@
 # Benchmark programs, which contrib/bench runs next to comparable software.
 EXTRA_DIST += \
+	tests/bench/call_graph \
 	tests/bench/circuits \
 	tests/bench/closed_loop \
 	tests/bench/cluster \
