@@ -27,7 +27,7 @@ import results
 from harness import namespaces
 from harness.fleet import write
 from shop import EVENTS
-from trial import Trial
+from trial import OBSERVE_S, STARTUP_S, Trial
 
 # The load runs for this long before the event. The HPA needs three of its periods. In this order,
 # no two trials of the step begin their event together.
@@ -36,7 +36,9 @@ WARM_UP_S = {"regent": 100, "oracle": 10, "regent-no-edges": 100, "hpa": 45}
 # that load, two thirds. Half of the former goes to the pools' hook.
 JOBS = {"step": 2, "leaf": 4}
 CPU_WEIGHT = 10  # Like `nice -n -10`, so that a busy machine does not delay the calls.
-LATE_MAX_S = 0.5  # Later calls would be a surge of their own, so the trial is repeated.
+# A trial on a busy machine is repeated. Late calls would be a surge of their own. A lack of CPU time
+# shows sooner in the mean start-up, which otherwise ends with the agent's next observation.
+LATE_MAX_S, STARTUP_MAX_S = 0.5, STARTUP_S + OBSERVE_S + 2
 TRIES = 3
 
 
@@ -57,11 +59,13 @@ def run_trial(options, event, controller, seed):
         argv = sys.executable, __file__, folder, "--trial", f"--rate={options.rate}", *flags
         subprocess.run(argv, check=True)
         record = results.Record(**json.loads((folder / "record.json").read_text()))
-        if record.late_s <= LATE_MAX_S:
+        figures = record.figures()
+        if figures["late"] <= LATE_MAX_S and figures["startup"] <= STARTUP_MAX_S:
             write(folder, "timeline.txt", record.timeline())
             print(f"{folder.name}\n{record.timeline()}", file=sys.stderr, flush=True)
-            return record.figures()
-        print(f"{folder.name} is rejected: a call was {record.late_s:.1f} s late", file=sys.stderr)
+            return figures
+        why = "the load was {late:.1f} s late, and replicas started in {startup:.0f} s"
+        print(f"{folder.name} is rejected: {why.format(**figures)}", file=sys.stderr)
     sys.exit("the machine is too busy")
 
 
@@ -85,7 +89,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seed", type=int, default=1, help="of the first round")
     parser.add_argument("--rate", type=int, default=20, help="calls/s before the event")
-    parser.add_argument("--jobs", type=int, help="trials at once; the default suits two cores")
+    parser.add_argument("--jobs", type=int, help="trials at once; the default suits 20 calls/s")
     parser.add_argument("--trial", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.trial:

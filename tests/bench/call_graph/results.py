@@ -5,9 +5,10 @@ import math
 import statistics
 
 from shop import ENTRY, SERVICES
-from trial import EVENT_S, RECOVERY_S, STARTUP_S
+from trial import EVENT_S, RECOVERY_S
 
 END_S = EVENT_S + RECOVERY_S
+INSTANT_S = 1e-6
 SLO_WINDOW_S, SLO_BAD_SHARE, SLO_BAD_CALLS = 10, 0.02, 2
 
 # The title and the unit of each figure. Those without a title are not in the table.
@@ -62,11 +63,14 @@ class Record:
         return 0
 
     def startups_s(self):
-        """Yields the time from each scale-out until the proxy has all of its replicas."""
+        """Yields the time from each scale-out until the proxy has all of its replicas, unless it is
+        undone before."""
         for name, orders in self.orders.items():
             for at, size, _ in orders:
                 ends = [t for t, ready, *_ in self.samples[name] if t > at and ready >= size]
-                if ends and ends[0] - at >= STARTUP_S:
+                if not ends or size < self.size(name, at - INSTANT_S):
+                    continue
+                if not any(at < time < ends[0] and later < size for time, later, _ in orders):
                     yield ends[0] - at
 
     def figures(self):
@@ -76,7 +80,7 @@ class Record:
             "slo_met": self.slo_met_s(),
             "peak_over_need": max(self.peak(name) / self.needs[name] for name in SERVICES),
             "replica_hours": sum(sizes) / 3600,
-            "startup": statistics.mean(list(self.startups_s()) or [math.nan]),
+            "startup": statistics.mean(list(self.startups_s()) or [0]),
             "late": self.late_s,
             "calls": sum(at >= 0 for at, _, _ in self.calls),
             "cpu": self.cpu_s,
@@ -88,7 +92,7 @@ class Record:
     def timeline(self):
         orders = sorted((at, name, *rest) for name in SERVICES for at, *rest in self.orders[name])
         lines = [
-            f"{at:6.1f} s  {name:9} {self.size(name, at - 1e-6):2} -> {size:2} "
+            f"{at:6.1f} s  {name:9} {self.size(name, at - INSTANT_S):2} -> {size:2} "
             f"(needs {self.needs[name]})  {reason}\n"
             for at, name, size, reason in orders
         ]

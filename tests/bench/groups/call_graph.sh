@@ -6,7 +6,7 @@
 group_call_graph() {
 	local output=$build/call-graph fields
 	prepare regent regentd regent-agent pool-hook
-	install haproxy gunicorn tini
+	install haproxy gunicorn iproute2 tini
 	rm -rf "$output"
 	log "the table, the decisions and Regent's reports will be in $output"
 	# shellcheck disable=SC2086 # CALL_GRAPH_FLAGS is a list of words.
