@@ -13,6 +13,9 @@ its own, in namespaces of its own. All trials of an event and a round get the sa
 Standard output has a table of the medians. DIR gets that table, the rows for contrib/bench, and a
 folder for each trial. There, timeline.txt has each change of a size with its reason. A round takes
 13 minutes on two idle cores. The script needs root, and runs the programs in $builddir.
+
+At the default rate, the pools are so small that about 2% of the calls are slow under the slow leaf,
+even with the oracle. To see when the SLO is met there, use --events leaf --rate 40 --jobs 2.
 """
 import argparse
 import concurrent.futures
