@@ -8,10 +8,8 @@ A first run with all rules records which of them act on each service. Only those
 again without a rule, and each is compared with itself. The limiter's rules are measured on the
 dependencies of bench_circuit_harm, and all others on the services of bench_harm."""
 import argparse
-import concurrent.futures
 import json
 import math
-import os
 import pathlib
 import re
 import statistics
@@ -57,11 +55,6 @@ def read_rules():
     ]
 
 
-def in_parallel(function, items):
-    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        return list(pool.map(function, items))
-
-
 # Samples
 
 
@@ -75,7 +68,7 @@ class Sample:
     def __init__(self, program, cases, repeated_share):
         self.program, self.repeats = program, math.ceil(repeated_share * len(cases))
         self.enough_changes = self.repeats / 3 if repeated_share < 1 else math.inf
-        results = in_parallel(self.play, cases)
+        results = summary.in_parallel(self.play, cases)
         self.results = [(case, result) for case, result in zip(cases, results) if result]
 
     def play(self, case, *options):
@@ -205,7 +198,7 @@ def measure_row(rule, samples):
 
 
 def write_table(rules, samples, seed):
-    rows = in_parallel(lambda rule: measure_row(rule, samples), rules)
+    rows = summary.in_parallel(lambda rule: measure_row(rule, samples), rules)
     sizes = {name: len(sample.results) for name, sample in samples.items()}
     text = f"\nThis run had the seed {seed}, {sizes['services']} services of 3 hours, "
     text += f"{sizes['long']} of {LONG_HOURS} hours, and {sizes['dependencies']} dependencies.\n"
@@ -236,7 +229,7 @@ def main():
     if unknown := set(names) - {rule.name for rule in rules}:
         parser.error(f"unknown rule {min(unknown)}: see src/decision/ablation.def")
     samples = draw_samples(options, {rule.area for rule in rules if rule.name in names}, 1)
-    results = in_parallel(lambda sample: sample.compare(names), samples.values())
+    results = summary.in_parallel(lambda sample: sample.compare(names), samples.values())
     for name, figures in zip(samples, results):
         for key, value in figures.items():
             print(f"{name}.{key} {value:.4g} {UNITS.get(key, 'runs')}")

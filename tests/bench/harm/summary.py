@@ -33,6 +33,11 @@ CPU_SOURCES = {
 }
 
 
+def in_parallel(function, items):
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return list(pool.map(function, items))
+
+
 def run(command, seed, count, *arguments):
     """Returns the verdict on each service. `command` has the words before the seed."""
 
@@ -40,12 +45,8 @@ def run(command, seed, count, *arguments):
         selection = [str(seed), str(first), str(min(BATCH, count - first))]
         return subprocess.check_output([*command, *selection, *arguments], text=True)
 
-    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        return [
-            json.loads(line)
-            for text in pool.map(batch, range(0, count, BATCH))
-            for line in text.splitlines()
-        ]
+    texts = in_parallel(batch, range(0, count, BATCH))
+    return [json.loads(line) for text in texts for line in text.splitlines()]
 
 
 def sizes_by_minute(decisions, initial, minutes):
