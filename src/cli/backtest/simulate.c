@@ -404,6 +404,23 @@ check_names(const struct call *call, const struct sim_scenarios *scenarios)
 	return EXIT_OK;
 }
 
+/* A call graph has several targets, and their edges name them by their own keys. */
+static enum exit_code
+check_target(const struct call *call, const struct sim_scenarios *scenarios)
+{
+	const struct simulate_options *options = call->options;
+
+	for (size_t i = 0; options->target != NULL && i < scenarios->n; i++) {
+		const struct sim_scenario *scenario = &scenarios->items[i];
+
+		if (scenario->n_services != 0 && is_selected(&options->only, scenario->name))
+			return command_usage(call->command,
+			    "--target cannot be used with the services of scenario " STR_FMT,
+			    STR_ARG(scenario->name));
+	}
+	return EXIT_OK;
+}
+
 static enum exit_code
 simulate_all(const struct call *call, const struct sim_scenarios *scenarios,
     struct policy *const policies[], size_t n)
@@ -462,6 +479,8 @@ run_scenarios(const struct call *call)
 	if (sim_scenarios_read(call->arena, text, call->args[0], &scenarios, &diag) != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
 	code = check_names(call, &scenarios);
+	if (code == EXIT_OK)
+		code = check_target(call, &scenarios);
 	if (code == EXIT_OK && call->n_args > 1)
 		code = read_policy(call, call->args[1], &policies[0]);
 	if (code == EXIT_OK && options->with != NULL)

@@ -12,6 +12,8 @@ enum {
 	DEPTH_MAX = 16, /* A call that has come through this many services calls no further one. */
 	WORK_PHASES = 4, /* The work is the sum of these exponential times: it varies by 50%. */
 	NEED_ROUNDS = DEPTH_MAX,
+	FAN_OUT_MAX =
+	    100, /* Of all events together. It bounds the calls that one call sends at once. */
 };
 #define RETRY_DELAY_S 0.1 /* A retry comes after one to two of these. */
 
@@ -217,7 +219,7 @@ report_end(struct graph_model *m, const struct graph_call *call, bool ok, double
 	    service_s);
 }
 
-/* Continues a call whose own work or whose callee has ended, and then each caller that this ends. */
+/* Continues a call whose own work or callee has ended, and then each caller that this ends. */
 static void
 proceed(struct graph_model *m, struct graph_call *call)
 {
@@ -313,7 +315,7 @@ begin_second(struct graph_model *m, struct graph_service *s)
 		s->arrived += (unsigned)MIN(e->abandoned_requests, (double)GRAPH_MODEL_CALLS_MAX);
 		speed *= e->capacity;
 		blocked_s += e->blocks_s;
-		s->fan_out *= e->fan_out;
+		s->fan_out = MIN(s->fan_out * e->fan_out, (double)FAN_OUT_MAX);
 		s->fails = MAX(s->fails, e->fails);
 		s->is_silent |= e->no_metrics != 0;
 	}

@@ -256,9 +256,10 @@ actuate(struct run *r, int64_t at_s, struct graph_service *s)
 		t->since_s = t->observed != s->fleet.existing ? at_s : t->since_s;
 		t->observed = s->fleet.existing;
 	} else if (o->baseline != NULL && value_defined(s->scenario->target)) {
-		const struct sim_signals signals = {
-			.service = s->index, .rate = s->arrived, .in_service = s->busy, .cpu = -1
-		};
+		const struct sim_signals signals = { .service = s->index,
+			.rate = s->is_silent ? -1.0 : s->arrived,
+			.in_service = s->is_silent ? -1.0 : s->busy,
+			.cpu = -1 };
 
 		s->desired = o->baseline(o->ctx, at_s, &signals, s->desired);
 		sim_count_change(&r->result, before, s->desired);

@@ -241,7 +241,7 @@ struct graph_model *graph_model_new(const struct sim_scenario *scenario, uint64_
 void graph_model_free(struct graph_model *model);
 /* Returns the service with the index `i`, which the model owns. */
 struct graph_service *graph_model_service(struct graph_model *model, size_t i);
-/* Runs all services for one second. Returns false, and cannot go on, above GRAPH_MODEL_CALLS_MAX. */
+/* Runs the services for a second. Returns false, and cannot go on, above GRAPH_MODEL_CALLS_MAX. */
 bool graph_model_step(struct graph_model *model);
 
 /* Returns the key of the target of the service `name`, as a C string in `arena`. */

@@ -254,9 +254,15 @@ check_service(const struct reader *r, const char *at, const struct sim_scenario 
 	enum err e = check_graph_keys(r, at, s, scenario_keys, ARRAY_LEN(scenario_keys),
 	    graph_keys);
 
-	for (size_t i = 0; e == OK && i < s->n_events; i++)
-		e = check_graph_keys(r, arena_printf(r->arena, "%s.events[%zu]", at, i),
-		    &s->events[i], event_keys, ARRAY_LEN(event_keys), graph_event_keys);
+	for (size_t i = 0; e == OK && i < s->n_events; i++) {
+		const char *path = arena_printf(r->arena, "%s.events[%zu]", at, i);
+
+		if (s->events[i].load != 1 && s->load == 0)
+			return invalid(r, path,
+			    "`load` multiplies the service's own `load`, which is 0");
+		e = check_graph_keys(r, path, &s->events[i], event_keys, ARRAY_LEN(event_keys),
+		    graph_event_keys);
+	}
 	if (e == OK && (s->workers == 0 || value_defined(s->circuit)))
 		e = invalid(r, at, "a service needs the key workers, and has no circuit");
 	return e;
@@ -266,6 +272,8 @@ static enum err
 service_find(const struct reader *r, const char *at, struct value services, struct value name,
     size_t *ret)
 {
+	if (name.tag != VALUE_STRING)
+		return invalid(r, at, "must have names of services");
 	for (size_t i = 0; i < services.len; i++) {
 		if (value_eq(services.pairs[i].key, name)) {
 			*ret = i;
@@ -273,9 +281,8 @@ service_find(const struct reader *r, const char *at, struct value services, stru
 		}
 	}
 	return invalid(r, at,
-	    arena_printf(r->arena, "expected the name of one of the scenario's services, got %.*s",
-		name.tag == VALUE_STRING ? (int)MIN(name.len, 100u) : 0,
-		name.tag == VALUE_STRING ? name.text : ""));
+	    arena_printf(r->arena, "the scenario has no service %.*s", (int)MIN(name.len, 100u),
+		name.text));
 }
 
 static enum err
@@ -338,13 +345,17 @@ service_read(const struct reader *r, const char *at, struct value services, stru
 	struct value target = wire_get(v, "target");
 	enum err e = OK;
 
-	if (v.tag != VALUE_OBJECT || !name_is_valid(NAME_ID, ret->name))
-		return invalid(r, at, "must be an object, whose name can be that of a target");
+	if (v.tag != VALUE_OBJECT)
+		return invalid(r, at, "must be an object");
+	if (!name_is_valid(NAME_ID, ret->name))
+		return invalid(r, at, "is not a valid name for a target");
 	for (uint32_t i = 0; e == OK && i < v.len; i++) {
 		struct str key = value_str(v.pairs[i].key);
 
 		if (str_eq_c(key, "calls"))
 			e = calls_read(r, child_path(r, at, key), services, v.pairs[i].val, ret);
+		else if (str_eq_c(key, "duration") || str_eq_c(key, "from") || str_eq_c(key, "to"))
+			e = invalid(r, child_path(r, at, key), "belongs to the whole scenario");
 		else if (!str_eq_c(key, "target"))
 			e = scenario_member_read(r, at, &v.pairs[i], ret);
 	}
@@ -396,7 +407,8 @@ scenario_read(const struct reader *r, const char *at, struct value v, struct sim
 	if (strcmp(at, "all") == 0)
 		return invalid(r, "all.services", "belongs in a scenario");
 	if (ret->n_events != 0 || value_defined(ret->target) || value_defined(wire_get(v, "load")))
-		return invalid(r, at, "with services, load, events and target belong to a service");
+		return invalid(r, at,
+		    "in a call graph, load, events and target belong to a service");
 	return services_read(r, child_path(r, at, STR("services")), services, ret);
 }
 

@@ -177,7 +177,7 @@ struct sim_run_options {
 	 * calls of all clients and the replicas of all targets. */
 	void (*service_second)(void *ctx, int64_t at_s, size_t service,
 	    const struct sim_second *second);
-	/* Optional. Scales the worker model, or each target of a call graph, if there is no `scaler`:
+	/* Optional. Scales the worker model, or each target of a call graph, without a `scaler`:
 	 * returns the desired replicas at the start of each second. */
 	unsigned (*baseline)(void *ctx, int64_t at_s, const struct sim_signals *signals,
 	    unsigned desired);
