@@ -5,7 +5,7 @@ import re
 import subprocess
 
 import pytest
-from harness.fleet import POLICIES
+from harness.fleet import POLICIES, SOURCE
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 
@@ -124,6 +124,27 @@ def test_target_flag_selects_the_bundle_settings(folder):
     assert any(re.search(r"open for [678]\d(\.\d)? s", d["reason"]) for d in decisions), decisions
     assert not any(
         d["object"] == "target" for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
+    )
+
+
+def test_call_graph_of_the_manual_grows_at_once(folder):
+    with open(f"{SOURCE}/src/docs/reference/scenarios.md", encoding="utf-8") as page:
+        text = re.search(r"### Services that call.*?```yaml\n(.*?)```", page.read(), re.S)[1]
+
+    def run(scenario):
+        (folder / "s.yaml").write_text(scenario)
+        return json.loads(simulate(folder, "s.yaml", "--json").stdout)["policies"][0]
+
+    shop = run(text)
+    first = [d["object"] for d in shop["decisions"] if d["at_s"] == shop["decisions"][0]["at_s"]]
+    assert sorted(first) == ["cart", "catalog", "frontend"], shop
+    assert re.search(r"cart 1 -> \d+: .*frontend", simulate(folder, "s.yaml").stdout)
+    assert "<svg" in simulate(folder, "s.yaml", "-o", "html").stdout
+    done = simulate(folder, "s.yaml", "--target", "us/shop/deployment/cart")
+    assert done.returncode == 64 and "with the services of scenario shop" in done.stderr, done
+
+    assert (
+        run(text.replace("target: {", "target: {depends_on: [], ", 1))["good"] < shop["good"] - 0.01
     )
 
 
