@@ -1,6 +1,7 @@
 # Benchmark group `harm`: searches random services for one that the default autoscaling harms
 # (tests/bench/harm). SERVICES is their number (default: 2000). Seeds below 59 served for tuning.
-# It then does the same for the default circuit, with DEPENDENCIES (default: 2000).
+# It then does the same for the edges of call graphs, with GRAPHS (default: 600), and for the
+# default circuit, with DEPENDENCIES (default: 2000).
 #
 # Benchmark group `worker-model`: compares the model of those services with real servers.
 #
@@ -19,15 +20,17 @@ group_harm() {
 	harm_services
 	harm_dimensions
 	harm_week
+	harm_graphs
 	harm_circuits
 }
 
 # Compares each service with itself, with and without rules. ablation.py has the default sizes.
 harm_without() {
 	local name value unit
-	prepare tests/bench/harm/bench_harm tests/bench/harm/bench_circuit_harm
+	prepare tests/bench/harm/bench_harm tests/bench/harm/bench_graph \
+		tests/bench/harm/bench_circuit_harm
 	python3 "$top/tests/bench/harm/ablation.py" "$build" --without "$without" \
-		--seed "${SEED:-59}" ${SERVICES:+--services "$SERVICES"} \
+		--seed "${SEED:-59}" ${SERVICES:+--services "$SERVICES"} ${GRAPHS:+--graphs "$GRAPHS"} \
 		${DEPENDENCIES:+--dependencies "$DEPENDENCIES"} >harm.out ||
 		fail "the simulation failed"
 	while read -r name value unit; do
@@ -236,6 +239,27 @@ harm_dimensions() {
 		failed.regent %
 		cost.median x
 	END
+}
+
+harm_graphs() {
+	local name value size=${GRAPHS:-600}
+	prepare tests/bench/harm/bench_graph
+	python3 "$top/tests/bench/harm/graphs.py" "$build" "$build/harm/graphs" \
+		--seed "${SEED:-59}" --graphs "$size" >harm.out || fail "the simulation failed"
+	while read -r name value; do
+		case $name in
+		graphs) row harm "graph.$name" "$value" graphs ;;
+		replica_hours) row harm "graph.$name" "$value" x '<=' "$(sample_floor 1.0 0.02 "$size")" ;;
+		peak) row harm "graph.$name" "$value" x ;;
+		gain) row harm "graph.$name" "$value" % '>=' "$(sample_floor 15 -3.2 "$size")" ;;
+		loss) row harm "graph.$name" "$value" % '<=' "$(sample_floor 1.5 1.1 "$size")" 1 ;;
+		waste) row harm "graph.$name" "$value" % '<=' "$(sample_floor 5 2 "$size")" 1 ;;
+		calm_change) row harm "graph.$name" "$value" % '<=' "$(sample_floor 2 1.3 "$size")" 0 ;;
+		# An eighth of the graphs have a flood.
+		passed_flood) row harm "graph.$name" "$value" % '<=' "$(sample_floor 16 9 "$size")" 0 ;;
+		*) row harm "graph.$name" "$value" % ;;
+		esac
+	done <harm.out
 }
 
 harm_week() {

@@ -61,6 +61,8 @@ scale_hpa(void *ctx, int64_t at_s, const struct sim_signals *signals, unsigned d
 	struct run *r = ctx;
 	struct service *s = &r->services[signals->service];
 
+	if (signals->in_service < 0)
+		return desired;
 	s->busy_s += signals->in_service;
 	if (at_s % SIM_HPA_S == s->sample_phase) {
 		s->sample = s->busy_s / SIM_HPA_S;

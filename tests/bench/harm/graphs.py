@@ -176,7 +176,7 @@ def main():
     parser.add_argument("build", help="the folder of the build")
     parser.add_argument("directory", help="for the scenario files")
     parser.add_argument("--seed", type=int, required=True)
-    parser.add_argument("--graphs", type=int, default=400)
+    parser.add_argument("--graphs", type=int, default=600)
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--only", type=int, metavar="INDEX")
     options = parser.parse_args()

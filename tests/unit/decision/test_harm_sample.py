@@ -10,6 +10,8 @@ import subprocess
 
 import ablation
 import circuit_summary
+import graph_generator
+import graphs
 import pytest
 import summary
 
@@ -200,6 +202,23 @@ def test_ablation_repeats_a_service_only_without_a_rule_that_acts():
     sample = ablation.Services(f"{BUILD}/tests/bench/harm/bench_harm", [case], 1)
     assert sample.compare(["formula"])["replica_hours"] > 50
     assert sample.compare(["ceiling_release"]) == {"acts": 0, "repeated": 0}
+
+
+def test_sample_of_graphs_loses_fewer_calls_with_its_edges():
+    figures = graphs.summarize(graphs.search(BUILD, 1, 12))
+    assert figures["failed.edges"] < figures["failed.no_edges"] < figures["failed.fixed"], figures
+    assert figures["loss"] == 0 and figures["replica_hours"] < 1.15, figures
+
+
+def test_violation_of_a_graph_is_written_as_a_scenario_that_repeats_it(tmp_path):
+    """The edges of this graph help, so it violates a property once its two runs are swapped."""
+    graph = graph_generator.Graph(1, 17)
+    edges, no_edges = (graphs.play(BUILD, graph, name) for name in ("edges", "no_edges"))
+    graphs.write_violations({"graph": graph, "loss": graphs.loss(graph, no_edges, edges)}, tmp_path)
+    command = (tmp_path / "loss-graph-1-17.yaml").read_text().splitlines()[1].split()[2:]
+    output = subprocess.check_output([f"{BUILD}/regent", *command, "--json"], text=True)
+    decisions = [json.loads(line)["policies"][0]["decisions"] for line in output.splitlines()]
+    assert decisions == [edges["decisions"], no_edges["decisions"]]
 
 
 def test_sample_of_circuits_loses_no_calls():
