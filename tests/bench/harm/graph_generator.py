@@ -60,6 +60,11 @@ class Graph:
     def is_calm(self):
         return self.event_names[0] in {event.__name__ for event in CALM}
 
+    @property
+    def may_jam(self):
+        """The workers of a cycle can all wait for one another, without any event."""
+        return "cycle" in self.traits
+
     def between(self, low, high):
         """Draws a number whose logarithm is uniform."""
         return round(math.exp(self.rng.uniform(math.log(low), math.log(high))), 3)

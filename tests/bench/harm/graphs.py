@@ -65,6 +65,8 @@ def waste(_, edges, no_edges):
 
 def calm_change(graph, edges, no_edges):
     """Edges change no decision before the first event, and none at all in a calm graph."""
+    if graph.may_jam:
+        return None
     end_s = float("inf") if graph.is_calm else graph.start_s
     changes = [
         {(d["at_s"], d["object"], d["after"]) for d in run["decisions"] if d["at_s"] < end_s}
@@ -78,7 +80,7 @@ def calm_change(graph, edges, no_edges):
 
 def passed_flood(graph, edges, no_edges):
     """Calls that an entry answers by itself buy at most one more replica for all other services."""
-    if not graph.flooded:
+    if not graph.flooded or graph.may_jam:
         return None
     peak, usual = (
         sum(s["peak"] for name, s in run["services"].items() if name != graph.flooded.name)
