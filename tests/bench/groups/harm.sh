@@ -249,14 +249,14 @@ harm_graphs() {
 	while read -r name value; do
 		case $name in
 		graphs) row harm "graph.$name" "$value" graphs ;;
-		replica_hours) row harm "graph.$name" "$value" x '<=' "$(sample_floor 1.0 0.02 "$size")" ;;
+		replica_hours) row harm "graph.$name" "$value" x '<=' "$(sample_floor 1.02 0.02 "$size")" ;;
 		peak) row harm "graph.$name" "$value" x ;;
-		gain) row harm "graph.$name" "$value" % '>=' "$(sample_floor 15 -3.2 "$size")" ;;
-		loss) row harm "graph.$name" "$value" % '<=' "$(sample_floor 1.5 1.1 "$size")" 1 ;;
-		waste) row harm "graph.$name" "$value" % '<=' "$(sample_floor 5 2 "$size")" 1 ;;
-		calm_change) row harm "graph.$name" "$value" % '<=' "$(sample_floor 2 1.3 "$size")" 0 ;;
+		gain) row harm "graph.$name" "$value" % '>=' "$(sample_floor 19 -3.5 "$size")" ;;
+		loss) row harm "graph.$name" "$value" % '<=' "$(sample_floor 0.6 1 "$size")" 1 ;;
+		waste) row harm "graph.$name" "$value" % '<=' "$(sample_floor 3.7 1.7 "$size")" 1 ;;
+		calm_change) row harm "graph.$name" "$value" % '<=' "$(sample_floor 0.3 1 "$size")" 0 ;;
 		# An eighth of the graphs have a flood.
-		passed_flood) row harm "graph.$name" "$value" % '<=' "$(sample_floor 16 9 "$size")" 0 ;;
+		passed_flood) row harm "graph.$name" "$value" % '<=' "$(sample_floor 2 4 "$size")" 0 ;;
 		*) row harm "graph.$name" "$value" % ;;
 		esac
 	done <harm.out
