@@ -94,6 +94,7 @@ regent_SOURCES = \
 	src/cli/suggest.c \
 	src/cli/doctor/checks.c \
 	src/cli/doctor/doctor.c \
+	src/cli/doctor/edges.c \
 	src/cli/doctor/histogram.c \
 	src/cli/doctor/internal.h \
 	src/cli/doctor/nodes.c \

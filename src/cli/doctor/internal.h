@@ -19,6 +19,7 @@
 	X(METRIC, "metric", 30) \
 	X(ACTUATOR, "actuator", 10) \
 	X(SCALING, "scaling", 20) \
+	X(GRAPH, "call graph", 20) \
 	X(OTHER, "status", 10)
 
 enum doctor_section {
@@ -104,6 +105,10 @@ void doctor_check_local_agent(struct doctor *doctor);
 /* Checks a target's histogram, given the `results` of "target check", which may be undefined. */
 void doctor_check_histogram(struct doctor *doctor, struct str key,
     const struct row_target_spec *spec, struct value results);
+
+/* Checks the edges to a target's callees, given the response to "explain". */
+void doctor_check_edges(struct doctor *doctor, const struct row_target *caller,
+    struct value explained);
 
 /* Checks the metrics and actuators of the stored targets. */
 void doctor_check_targets(struct doctor *doctor);

@@ -349,6 +349,7 @@ check_target(struct doctor *doctor, const struct row_target *target)
 		    "Give it a source; see regent help metric-sources.", STR_FMT " has no metrics",
 		    STR_ARG(target->key));
 	add_reaction(doctor, target->key, response.result);
+	doctor_check_edges(doctor, target, response.result);
 	check_capacity(doctor, target->key, &target->spec, response.result);
 	check_actuator(doctor, target->key, &target->spec, response.result);
 }
@@ -408,8 +409,11 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 	add_metrics(doctor, object->key, show_value_at(explained, "now.input"));
 	doctor_check_histogram(doctor, object->key, &spec, results);
 	/* The controller has evaluated the stored spec. */
-	if (value_defined(stored) && value_eq(stored, object->spec))
+	if (value_defined(stored) && value_eq(stored, object->spec)) {
 		add_reaction(doctor, object->key, explained);
+		doctor_check_edges(doctor, &(struct row_target){ .key = object->key, .spec = spec },
+		    explained);
+	}
 	check_capacity(doctor, object->key, &spec, explained);
 	check_actuator(doctor, object->key, &spec,
 	    value_defined(actuator) && spec.actuator.known &&

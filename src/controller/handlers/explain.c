@@ -606,6 +606,31 @@ last_change(const struct explain *explain)
 	return VALUE_UNDEF;
 }
 
+/* Returns the edges to a target's callees as of the leader's last tick, or undefined. */
+static struct value
+list_edges(const struct explain *explain)
+{
+	static const char *const states[] = {
+#define EDGE_STATE(id, name, description) [CALL_EDGE_##id] = name,
+#include "decision/graph/edge_state.def"
+	};
+	const struct status_object *object =
+	    status_cache_find(get_handlers(explain->request)->status_cache, explain->ref.key);
+	struct arena *arena = explain->request->arena;
+	struct value *items;
+
+	if (object == NULL || object->graph.n_edges == 0)
+		return VALUE_UNDEF;
+	items = arena_array(arena, object->graph.n_edges, sizeof(*items));
+	for (size_t i = 0; i < object->graph.n_edges; i++) {
+		const struct call_edge *edge = &object->graph.edges[i];
+
+		items[i] = OBJECT(arena, { "callee", value_string(str_copy(arena, edge->callee)) },
+		    { "state", value_string_c(states[edge->state]) });
+	}
+	return value_array(items, object->graph.n_edges);
+}
+
 static void
 explain_done(void *data)
 {
@@ -631,7 +656,8 @@ explain_done(void *data)
 			VALUE_UNDEF :
 			local_breakers_get(get_handlers(explain->request)->registry,
 			    explain->request->arena, explain->ref.key) },
-		{ "missing", wire_text_c(explain->missing) }, { "now", explain->now },
+		{ "edges", list_edges(explain) }, { "missing", wire_text_c(explain->missing) },
+		{ "now", explain->now },
 		{ "now_error",
 		    explain->now_error[0] == '\0' ? VALUE_UNDEF :
 						    value_string_c(explain->now_error) },
