@@ -143,6 +143,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/members.c \
 	src/controller/health/object_check.h \
 	src/controller/health/objects.c \
+	src/controller/health/outages.c \
+	src/controller/health/outages.h \
 	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
 	src/controller/health/rules.c \

@@ -53,6 +53,7 @@ system_tests = \
 	tests/system/test_metric_windows.py \
 	tests/system/test_multi_cluster.py \
 	tests/system/test_notifications.py \
+	tests/system/test_outages.py \
 	tests/system/test_overrides.py \
 	tests/system/test_plugin_metrics.py \
 	tests/system/test_plugins.py \

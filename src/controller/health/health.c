@@ -4,7 +4,7 @@
 
 #include "api/row/stop.h"
 #include "controller/agents/gc.h"
-#include "controller/health/internal.h"
+#include "controller/health/outages.h"
 
 enum {
 	SCAN_MS = 1000,
@@ -45,6 +45,7 @@ struct health {
 	struct net_timer *timer;
 	struct snapshot current;
 	struct watchdogs watchdogs;
+	struct outages outages;
 	int64_t complete_since_s; /* 0 while the list is incomplete */
 	int64_t pause_until_ns; /* monotonic */
 	struct map unhealthy_at; /* scope -> int64_t Unix time of its latest problem */
@@ -150,13 +151,15 @@ write_id(const struct problem *problem, struct buf *id)
 	}
 }
 
+/* Tracks the problems of the scan from the index `first` on. */
 static void
-track_found(const struct health *health, const struct health_scan *scan, int64_t now_ns,
+track_found(const struct health *health, const struct health_scan *scan, size_t first,
     struct snapshot *next)
 {
+	int64_t now_ns = next->scanned_ns;
 	struct buf id = { 0 };
 
-	for (size_t i = 0; i < scan->found.n; i++) {
+	for (size_t i = first; i < scan->found.n; i++) {
 		struct tracked tracked = { scan->found.items[i], now_ns, now_ns, false };
 		struct problem *problem = &tracked.problem;
 		const struct tracked *old;
@@ -199,6 +202,18 @@ track_held(const struct health *health, int64_t now_ns, struct snapshot *next)
 		    (key.len == 0 || status_cache_find(health->sources.status_cache, key) != NULL))
 			snapshot_add(next, old);
 	}
+}
+
+/* Replaces the symptoms of each outage by one problem. They stay tracked, so that they keep their
+ * start time, and an incident that has begun does not look resolved. */
+static void
+track_outages(struct health *health, struct health_scan *scan, struct snapshot *next)
+{
+	size_t first = scan->found.n;
+
+	next->listed.n = outages_group(&health->outages, scan, next->listed.items, next->listed.n,
+	    next->arena);
+	track_found(health, scan, first, next);
 }
 
 /* Sets `listed_s` of each listed problem. */
@@ -268,7 +283,9 @@ publish(struct health *health, const struct health_scan *scan)
 	struct status_object *object;
 
 	for (size_t i = 0; (object = status_cache_next(cache, &i)) != NULL;)
-		object->alert = "";
+		object->alert = outages_affect(&health->outages, str_from_c(object->key)) ?
+		    OUTAGE_CALLER_LABEL :
+		    "";
 	for (size_t i = health->current.listed.n; i-- > 0;) {
 		const struct problem *problem = &health->current.listed.items[i];
 
@@ -335,8 +352,9 @@ scan_if_due(void *data)
 	scan.arena = arena_new();
 	next.arena = arena_new();
 	run_checks(health, &scan);
-	track_found(health, &scan, now_ns, &next);
+	track_found(health, &scan, 0, &next);
 	track_held(health, now_ns, &next);
+	track_outages(health, &scan, &next);
 	track_recurrences(&health->current, &next);
 	if (next.listed.n > 1)
 		qsort(next.listed.items, next.listed.n, sizeof(*next.listed.items), by_severity);
@@ -392,6 +410,8 @@ health_is_masked(const struct health *health, const struct wire_problem *problem
 		{ PROBLEM_DISK_LOW, PROBLEM_DISK_FULL },
 		{ PROBLEM_MEMBER_BEHIND, PROBLEM_MEMBER_DIVERGED },
 		{ PROBLEM_MEMBER_BEHIND, PROBLEM_DECISIONS_STALLED },
+		{ PROBLEM_CALLEE_IN_TROUBLE, PROBLEM_HIGH_ERROR_RATE },
+		{ PROBLEM_CALLEE_IN_TROUBLE, PROBLEM_TARGET_OVERLOADED },
 		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_CIRCUIT_OPEN },
 		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_METRICS_LOST },
 		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_QUERY_FAILING },

@@ -17,6 +17,13 @@
 
 struct health;
 
+/* The times for which a problem that often ends by itself must last, until it needs a person. */
+enum {
+	HEALTH_TRANSIENT_S = 120, /* for a restart or a retry to end it */
+	/* For a scale-out, after which the metrics show the bad calls for a minute. */
+	HEALTH_SCALE_OUT_S = HEALTH_TRANSIENT_S + 60,
+};
+
 struct problem {
 	enum problem_type type;
 	const char *id; /* type and subject; the same on every leader */

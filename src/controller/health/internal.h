@@ -35,6 +35,13 @@ struct health_scan {
 	VEC(struct problem) found;
 };
 
+/* Returns a delay or hold time that always spans the next scaling tick. */
+static inline unsigned
+health_tick_s(const struct health_scan *scan)
+{
+	return (unsigned)(scan->sources->rt->config->scale_ms / 1000) + 2;
+}
+
 /* Reports a problem. Its strings must live until the scan ends. The scan fills in
  * `id`, and `region` if there is a key. Of two with one ID, the first counts. */
 static inline void

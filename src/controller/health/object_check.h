@@ -5,10 +5,12 @@
 
 enum { NEW_TARGET_GRACE_S = 60 }; /* for its first metrics and its first observed size */
 
+enum { SYMPTOM_ERRORS_PERCENT = 1 }; /* above this, failed calls are a symptom */
+
 struct object_check {
 	struct health_scan *scan;
 	struct arena *arena;
-	unsigned tick_s; /* a delay or hold time that always spans the next scaling tick */
+	unsigned tick_s; /* as from health_tick_s() */
 	struct map agent_rows; /* REGION/ID -> struct row_agent, as they are needed */
 	struct map agents_by_id; /* ID -> REGION/ID; filled on first use */
 	struct map source_errors; /* region -> a sentence on one failing source of its agents */

@@ -10,7 +10,6 @@ enum {
 	/* An error rate is high from both of these values on, and stays so down to half. */
 	ERRORS_PERCENT = 5,
 	ERRORS_MIN = 4,
-	SYMPTOM_ERRORS_PERCENT = 1, /* above this, failed calls are a symptom */
 	ERRORS_S = 3, /* a shorter burst or gap in a circuit's errors does not count */
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
@@ -543,6 +542,28 @@ check_size(const struct object_check *s)
 			.remedy = "Check whether its load, its metrics or the policy changed." });
 }
 
+/* Other ignored edges lose nothing that the spec may expect, so only regent doctor shows them. */
+static void
+check_callees(const struct object_check *s)
+{
+	const struct call_graph_status *graph = &s->object->graph;
+	const struct call_edge *last = graph->n_edges == 0 ? NULL :
+							     &graph->edges[graph->n_edges - 1];
+
+	if (last == NULL || last->state != CALL_EDGE_OVER_LIMIT)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_QUOTA_REACHED,
+		.summary = arena_printf(s->arena, "%s has more than %d callees", s->name,
+		    GRAPH_CALLEES_MAX),
+		.cause = arena_printf(s->arena,
+		    "The edge to " STR_FMT " and all later ones are ignored.",
+		    STR_ARG(last->callee)),
+		.remedy =
+		    "Remove entries from `depends_on`. A circuit counts once for each target of "
+		    "its service, so name only the busiest of those targets instead." });
+}
+
 /* Circuits */
 
 static void
@@ -753,9 +774,9 @@ void
 health_check_objects(struct health_scan *scan)
 {
 	const struct health_sources *sources = scan->sources;
-	struct object_check s = { .scan = scan,
-		.arena = scan->arena,
-		.tick_s = (unsigned)(sources->rt->config->scale_ms / 1000) + 2 };
+	struct object_check s = {
+		.scan = scan, .arena = scan->arena, .tick_s = health_tick_s(scan)
+	};
 
 	collect_source_errors(&s);
 	for (size_t i = 0; (s.object = status_cache_next(sources->status_cache, &i)) != NULL;) {
@@ -769,6 +790,7 @@ health_check_objects(struct health_scan *scan)
 			continue;
 		}
 		health_check_actuator(&s);
+		check_callees(&s);
 		if (s.facts->spec.switched_off) {
 			add_switched_off(&s);
 			continue;

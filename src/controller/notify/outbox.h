@@ -19,9 +19,6 @@ enum {
 	OUTBOX_RESOLVE_S = 10,
 	OUTBOX_INHERITED_S = 30, /* the same, for a measurement of an earlier leader */
 	OUTBOX_NO_LEADER_S = 15, /* a shorter lack of a leader is just an election */
-	OUTBOX_TRANSIENT_S = 120, /* for a restart or a retry to end a problem */
-	/* The same for a scale-out, after which the metrics show the bad calls for a minute. */
-	OUTBOX_SCALE_OUT_S = OUTBOX_TRANSIENT_S + 60,
 	OUTBOX_REFRESH_S = 30,
 };
 

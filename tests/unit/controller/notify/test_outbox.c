@@ -145,7 +145,7 @@ TEST(restarted_member_has_time_to_find_the_leader)
 {
 	w.input.is_leader = w.input.has_seen_leader = false;
 	add(PROBLEM_NO_LEADER);
-	EXPECT_AFTER(OUTBOX_TRANSIENT_S - 1, "");
+	EXPECT_AFTER(HEALTH_TRANSIENT_S - 1, "");
 	EXPECT_AFTER(1, "+1");
 }
 
@@ -155,7 +155,7 @@ TEST(transient_problems_are_sent_only_if_they_last)
 	add(PROBLEM_METRICS_LOST);
 	add(PROBLEM_AGENT_UNKNOWN_OBJECTS);
 	add(PROBLEM_TARGET_AT_MAX);
-	EXPECT_AFTER(OUTBOX_TRANSIENT_S - 1, "");
+	EXPECT_AFTER(HEALTH_TRANSIENT_S - 1, "");
 	w.problems.n = 1;
 	EXPECT_AFTER(1, "+1");
 }
@@ -165,13 +165,13 @@ TEST(scale_out_has_time_to_end_the_bad_calls)
 	add(PROBLEM_HIGH_ERROR_RATE);
 	add(PROBLEM_TARGET_OVERLOADED);
 	add(PROBLEM_SCALE_OUT_INEFFECTIVE);
-	EXPECT_AFTER(OUTBOX_SCALE_OUT_S - 1, "");
+	EXPECT_AFTER(HEALTH_SCALE_OUT_S - 1, "");
 	EXPECT_AFTER(1, "+3");
 }
 
 TEST(problem_that_keeps_returning_is_sent)
 {
-	add(PROBLEM_HIGH_ERROR_RATE)->listed_s = OUTBOX_SCALE_OUT_S;
+	add(PROBLEM_HIGH_ERROR_RATE)->listed_s = HEALTH_SCALE_OUT_S;
 	EXPECT_AFTER(1, "+1");
 }
 
@@ -181,7 +181,7 @@ TEST(anomalies_and_overrides_are_not_sent_by_default)
 
 	add(PROBLEM_TARGET_ANOMALY);
 	add(PROBLEM_OVERRIDE);
-	EXPECT_AFTER(OUTBOX_TRANSIENT_S, "");
+	EXPECT_AFTER(HEALTH_TRANSIENT_S, "");
 	w.receiver.on = value_array(&category, 1);
 	EXPECT_AFTER(1, "+1");
 }
@@ -233,7 +233,7 @@ TEST(regional_receiver_learns_nothing_about_other_regions)
 	w.receiver.region = p->region = STR("eu");
 	p->cause_region = STR("us");
 	p->public_cause = "public";
-	EXPECT_AFTER(OUTBOX_TRANSIENT_S, "+1");
+	EXPECT_AFTER(HEALTH_TRANSIENT_S, "+1");
 	assert_true(str_eq_c(w.outbox.incidents.items[0]->problem.cause, "public"));
 }
 
