@@ -7,6 +7,7 @@ from harness.fleet import OK, HttpServer, skewed_clock, wait_until
 
 SHOP = "eu/shop/service/"
 CALLEES = {"web": ["cart", "search"], "cart": ["catalog"], "search": ["catalog"], "catalog": []}
+UNUSED = SHOP + "archive"  # The spec of `web` names it too, but it gets no calls.
 # An incident begins after three minutes, and its metrics take another minute to recover.
 SPEED = 10
 
@@ -25,6 +26,7 @@ def put(fleet, key, **spec):
 def report_calls(agent, is_broken, stopped):
     """Reports 100 calls per second for each service. If half of the catalog's fail, so do theirs."""
     while not stopped.wait(1 / SPEED):
+        agent.post("/v1/signals", {"target": "archive", "gauges": {"in_flight": 0}})
         agent.outcomes(
             *(
                 {"target": name, "ok": ok, "duration_ms": 50, "count": 50}
@@ -34,13 +36,14 @@ def report_calls(agent, is_broken, stopped):
         )
 
 
-def test_outage_of_a_leaf_is_one_incident(make_fleet, request):
+def test_outage_of_a_leaf_is_one_incident_and_an_unused_edge_is_none(make_fleet, request):
     hook, is_broken, stopped = HttpServer(), threading.Event(), threading.Event()
     request.addfinalizer(hook.close)
     request.addfinalizer(stopped.set)
     fleet, start = make_fleet(1), time.monotonic()
+    put(fleet, UNUSED, min=1, max=1, mode="observe")
     for name, callees in reversed(CALLEES.items()):
-        depends_on = [SHOP + callee for callee in callees]
+        depends_on = [SHOP + callee for callee in callees] + [UNUSED] * (name == "web")
         put(fleet, SHOP + name, min=2, max=9, concurrency=8, mode="observe", depends_on=depends_on)
     fleet.regent_json("notify", "add", "oncall", "--webhook", hook.url, "--on", "slo,scaling")
     controller = fleet.any()
@@ -62,6 +65,9 @@ def test_outage_of_a_leaf_is_one_incident(make_fleet, request):
         return [p for p in rows if "key" in p and p["severity"] != "info"]
 
     fleet.wait_ticks("scale", 5)  # The graph learns the normal state.
+    wait_until(lambda: f"to {UNUSED} is ignored" in fleet.regent("doctor").out, 30, "doctor warns")
+    assert not problems()
+
     is_broken.set()
     wait_until(messages, 60, lambda: f"an incident for {problems()}")
     listed = problems()
