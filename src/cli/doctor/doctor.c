@@ -245,7 +245,8 @@ const struct command command_doctor = {
 	.summary = "Check the whole installation, and suggest remedies",
 	.about =
 	    "Checks the connection, the cluster, certificates, clocks, disks, agents, metric "
-	    "sources, queries, actuators and call graphs. Each line starts with OK, WARN or FAIL, and the exit "
+	    "sources, queries, actuators and call graphs. "
+	    "Each line starts with OK, WARN or FAIL, and the exit "
 	    "status is 1 if any check fails. Nothing is changed.\nWith --file, the leader runs "
 	    "the queries of the manifests, which needs the role that applying them would need. If "
 	    "an agent cannot connect, run the command on its host.",

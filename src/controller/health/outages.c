@@ -223,7 +223,7 @@ service_put(struct map *map, struct service service, struct outage *outage)
 			IGNORE_RESULT(map_put(map, service.keys[i], outage));
 }
 
-/* Returns this scan's outage of `cause`. It continues that of the previous scan, if there is one. */
+/* Returns this scan's outage of `cause`, which continues that of the previous scan, if any. */
 static struct outage *
 get_outage(struct grouping *g, struct str subject, struct str cause, int64_t began_s)
 {
