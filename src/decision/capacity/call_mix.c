@@ -128,7 +128,9 @@ follow_unknown_flood(const struct capacity *c, const struct observation *o,
 	bool may_be_full = episode_is_open(&c->episode) ||
 	    exceeds_proven(c, o, s, s->may_hide_queue ? 0 : error);
 	bool may_be_late = SLOWER_CALLS * b->call_s * s->weight > FORECAST_STEP_S;
-	bool is_costlier = has_changed && !may_be_full && !may_be_late;
+	/* A slower callee also makes calls slower, and fewer, because it fills their callers. */
+	bool has_other_cause = may_be_full || may_be_late || s->callee != CALLEE_CALM;
+	bool is_costlier = has_changed && !has_other_cause;
 
 	return rule_acts(CONTROL_RULE_COSTLIER_MIX, is_costlier) ? factor : 1;
 }
