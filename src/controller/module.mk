@@ -95,6 +95,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/tick_metrics.c \
 	src/controller/evaluator/tick_metrics.h \
 	src/controller/evaluator/propose.c \
+	src/controller/evaluator/region_cache.c \
+	src/controller/evaluator/region_cache.h \
 	src/controller/evaluator/rollup_recorder.c \
 	src/controller/evaluator/rule_facts.c \
 	src/controller/evaluator/rule_facts.h \

@@ -1,11 +1,8 @@
 /* The worker side of a tick: evaluates every target or circuit in one state
- * snapshot against the current metric windows, and caches each region's
- * compiled policy. */
-#include "base/fair_share.h"
+ * snapshot against the current metric windows. */
 #include "base/resource_limits.h"
 #include "controller/bundles/validate.h"
-#include "controller/evaluator/cpu_budget.h"
-#include "controller/evaluator/internal.h"
+#include "controller/evaluator/region_cache.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
@@ -13,195 +10,8 @@
 #include "decision/limits/group_budget.h"
 #include "storage/state/args.h"
 
-/* With LIMIT_REGION_CPU_MS, this is twice what the maximum of 20,000 targets typically takes. */
-enum { NAMESPACE_ALLOWANCE_MAX_MS = 1500 };
-
 /* A job for events leaves the rest to its next turn after this time, half of a scaling slice. */
 enum { EVENTS_SLICE_MS = 50 };
-
-struct namespace_budgets {
-	uint64_t job; /* number of the last job that found an object of the namespace */
-	struct cpu_budget budgets[TICK_KINDS];
-	char scope[]; /* REGION/NAMESPACE */
-};
-
-/* The cached policy of a region. Only the tick's worker uses it. */
-struct region {
-	char *name;
-	struct policy_active active; /* has no policy if the bundle does not compile */
-	struct policy *policy; /* owns active.policy */
-	char external[SHA256_HEX_SIZE]; /* digest of the documents */
-	struct rollout rollout;
-	struct history_writer *history; /* NULL if history is disabled */
-	uint64_t job; /* number of the last job that used the region */
-	uint64_t tick[TICK_KINDS]; /* number of the last tick that found an object in it */
-	uint64_t policy_loads; /* counts the changes of the bundle and the documents */
-	int64_t spent_ns[TICK_KINDS]; /* CPU time in the current tick */
-	bool quiet; /* for an explanation: do not log activations */
-	struct cpu_budget budgets[TICK_KINDS];
-	int64_t costliest_ns[TICK_KINDS]; /* CPU time of the tick's costliest namespace */
-	struct map namespaces; /* REGION/NAMESPACE -> struct namespace_budgets */
-	bool slow_logged;
-	bool recorded; /* the current job recorded the inputs of a decision */
-};
-
-/* Policy cache */
-
-static void
-region_load(struct region *region, struct state_view *view, const struct row_active *active,
-    struct value external)
-{
-	struct arena *arena = arena_new();
-	struct rego_errors errors = { .arena = arena };
-	struct buf error = { 0 };
-	struct diag diag = { 0 };
-
-	if (compile_active_bundle(view, active, external, &region->policy, &errors, &diag) != OK) {
-		if (errors.list.n != 0)
-			rego_errors_format(&errors, &error);
-		else
-			buf_add_c(&error, diag.text);
-		log_error("cannot compile active bundle: region=%s version=%llu error=%s",
-		    region->name, (unsigned long long)active->version, buf_cstr(&error));
-	} else if (!region->quiet) {
-		log_info("bundle is active: region=%s version=%llu", region->name,
-		    (unsigned long long)active->version);
-	}
-	buf_fini(&error);
-	arena_free(arena);
-}
-
-/* Recompiles the region's policy if its bundle or documents have changed. */
-static void
-region_refresh(struct region *region, struct state_view *view)
-{
-	struct str name = str_from_c(region->name);
-	struct arena *arena = arena_new();
-	char digest[SHA256_HEX_SIZE] = "";
-	struct value row = VALUE_UNDEF, external = VALUE_UNDEF;
-	struct row_active active;
-	struct diag diag = { 0 };
-	enum err e;
-
-	IGNORE_RESULT(state_active(view, name, arena, &row, &diag));
-	row_active_read(row, &active);
-	e = state_external(view, name, arena, NULL, digest, &diag);
-	if (e == OK && active.activation == region->active.activation &&
-	    strcmp(digest, region->external) == 0)
-		goto out;
-	policy_free(region->policy);
-	region->policy = NULL;
-	region->policy_loads++;
-	region->slow_logged = false;
-	memcpy(region->external, digest, sizeof(digest));
-	if (e == OK && active.activation != 0)
-		e = state_external(view, name, arena, &external, digest, &diag);
-	if (e != OK) {
-		log_error("cannot read documents: region=%s error=%s", region->name, diag.text);
-		region->external[0] = '?'; /* forces a retry at the next tick */
-	} else if (active.activation != 0) {
-		region_load(region, view, &active, external);
-		if (region->history != NULL && digest[0] != '\0')
-			history_writer_cache_documents(region->history, digest, external);
-	}
-	region->active = (struct policy_active){ .policy = region->policy,
-		.version = active.version,
-		.activation = active.activation,
-		.external = region->external };
-out:
-	rollout_sync(&region->rollout, view, &active, &region->active);
-	arena_free(arena);
-}
-
-/* Returns the region, refreshed once per job. */
-static struct region *
-get_region(const struct tick_job *job, struct state_view *view, struct str name)
-{
-	struct evaluator *evaluator = job->evaluator;
-	struct region *region = map_get(&evaluator->regions, name);
-
-	if (region == NULL) {
-		region = mem_zalloc(sizeof(*region));
-		region->name = mem_memdup0(name.p, name.len);
-		region->history = replica_history(evaluator->replica);
-		IGNORE_RESULT(map_put(&evaluator->regions, str_from(region->name, name.len),
-		    region));
-	}
-	if (region->job != job->number)
-		region_refresh(region, view);
-	region->job = job->number;
-	if (!job->watch && tick_job_is_tick(job))
-		region->tick[job->kind] = job->number;
-	return region;
-}
-
-/* Returns the budgets of an object's namespace. However many objects it has, it leaves the other
- * namespaces their share of each interval. */
-static struct namespace_budgets *
-get_namespace(const struct tick_job *job, struct region *region, struct str key)
-{
-	struct str scope = region_key_scope(key);
-	struct namespace_budgets *namespace = map_get(&region->namespaces, scope);
-
-	if (namespace == NULL) {
-		namespace = mem_zalloc(sizeof(*namespace) + scope.len + 1);
-		memcpy(namespace->scope, scope.p, scope.len);
-		IGNORE_RESULT(map_put(&region->namespaces, str_from_c(namespace->scope),
-		    namespace));
-		for (size_t k = 0; k < TICK_KINDS; k++) {
-			int64_t share_ns = (int64_t)
-			    fair_share((uint64_t)job->evaluator->scheduler.period_ns[k], 0,
-				FAIR_ANY_NUMBER);
-
-			namespace->budgets[k].allowance_max_ns = MIN(share_ns -
-				LIMIT_REGION_CPU_MS * NS_PER_MS,
-			    NAMESPACE_ALLOWANCE_MAX_MS * NS_PER_MS);
-		}
-	}
-	namespace->job = job->number;
-	return namespace;
-}
-
-static void
-namespaces_sweep(const struct tick_job *job, struct region *region)
-{
-	struct map_entry *entry;
-
-	for (size_t i = 0; (entry = map_next(&region->namespaces, &i)) != NULL;) {
-		struct namespace_budgets *namespace = entry->data;
-
-		if (namespace->job == job->number)
-			continue;
-		IGNORE_RESULT(map_delete(&region->namespaces, entry->key));
-		for (size_t k = 0; k < TICK_KINDS; k++)
-			cpu_budget_fini(&namespace->budgets[k]);
-		mem_free(namespace);
-	}
-}
-
-/* Evicts the regions and namespaces in which the job found no object. */
-static void
-regions_sweep(const struct tick_job *job)
-{
-	struct map *regions = &job->evaluator->regions;
-	struct map_entry *entry;
-
-	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
-		struct region *region = entry->data;
-
-		namespaces_sweep(job, region);
-		if (region->job == job->number)
-			continue;
-		IGNORE_RESULT(map_delete(regions, entry->key));
-		map_fini(&region->namespaces);
-		rollout_fini(&region->rollout);
-		policy_free(region->policy);
-		for (size_t k = 0; k < TICK_KINDS; k++)
-			cpu_budget_fini(&region->budgets[k]);
-		mem_free(region->name);
-		mem_free(region);
-	}
-}
 
 /* Evaluation */
 
@@ -389,7 +199,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 {
 	struct tick_job *job = walk->job;
 	struct cpu_budget *outer = &region->budgets[job->kind];
-	struct cpu_budget *own = &get_namespace(job, region, key)->budgets[job->kind];
+	struct cpu_budget *own = &region_namespace_budgets(job, region, key)->budgets[job->kind];
 	int64_t *costliest_ns = &region->costliest_ns[job->kind];
 	bool has_regions = job->evaluator->regions.n > 1;
 	bool has_namespaces = has_regions || region->namespaces.n > 1;
@@ -520,7 +330,7 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
     struct arena *arena)
 {
 	struct tick_job *job = walk->job;
-	struct region *region = get_region(job, walk->view, region_key_region(ref->key));
+	struct region *region = region_cache_get(job, walk->view, region_key_region(ref->key));
 	struct str key = str_from(arena_strndup(job->arena, ref->key.p, ref->key.len),
 	    ref->key.len);
 	const struct tick_result *result = NULL;
@@ -591,7 +401,7 @@ static void
 decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
     struct arena *arena)
 {
-	const struct region *region = get_region(walk->job, walk->view,
+	const struct region *region = region_cache_get(walk->job, walk->view,
 	    region_key_region(entry->key));
 	const struct tick_result *result;
 	struct row_object_ref ref;
@@ -615,7 +425,7 @@ scan_circuit(void *data, struct value row, struct arena *arena)
 
 	row_circuit_read(row, &circuit);
 	entry = circuit_index_add(&job->evaluator->circuit_index, circuit.key);
-	region = get_region(job, walk->view, region_key_region(circuit.key));
+	region = region_cache_get(job, walk->view, region_key_region(circuit.key));
 	if (entry->revision == circuit.revision && entry->policy_loads == region->policy_loads &&
 	    !circuit.stop.known && region->rollout.analysis == NULL && is_quiet(walk, entry))
 		avec_push(job->arena, &job->skipped,
@@ -688,7 +498,7 @@ limit_groups(struct walk *walk, struct diag *diag)
 		walk->tick.active = outcome->active;
 		walk->tick.allowance = member->allowance;
 		*outcome = decide_one(walk, NULL, row, outcome->key, arena);
-		get_region(job, walk->view, parts.region)->recorded |=
+		region_cache_get(job, walk->view, parts.region)->recorded |=
 		    value_defined(outcome->recorded_inputs);
 	}
 	walk->tick.allowance.known = false;
@@ -749,7 +559,8 @@ decide_event(struct walk *walk, struct str key, struct arena *arena)
 	if (state_get(walk->view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT, key, arena,
 		&row, NULL) != OK ||
 	    (is_target &&
-		get_region(job, walk->view, region_key_region(key))->rollout.analysis != NULL))
+		region_cache_get(job, walk->view, region_key_region(key))->rollout.analysis !=
+		    NULL))
 		return;
 	if (is_target)
 		read_circuits(walk);
@@ -970,8 +781,8 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 	row_object_ref_read(row, &ref);
 	if (state_key_parse(ref.key, &parts, NULL) != OK)
 		return;
-	region = get_region(walk->job, walk->view, parts.region);
-	IGNORE_RESULT(get_namespace(walk->job, region, ref.key));
+	region = region_cache_get(walk->job, walk->view, parts.region);
+	IGNORE_RESULT(region_namespace_budgets(walk->job, region, ref.key));
 	if (walk->kind == ROW_TARGET)
 		index_service(walk->job->evaluator, row);
 	call_graph_builder_add(walk->graph, walk->kind, row);
@@ -1005,7 +816,7 @@ subscribe_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 		call_graph_free(graph);
 		return e; /* the previous subscriptions remain */
 	}
-	regions_sweep(job);
+	region_cache_sweep(job);
 	windows_lock(windows);
 	window_store_watch_end(windows_store(windows));
 	windows_set_call_graph(windows, graph);
