@@ -411,7 +411,7 @@ def test_unknown_field_is_rejected_with_suggestion(dev, kind, key, spec, suggest
         ("min: 1.5\n", "min"),
         ("max: 1000000000000\n", "max"),
         ("min: 1\nmax: 2\nmode: perhaps\n", "mode"),
-        ("min: 1\nmax: 2\ndepends_on: [b5/shop/deployment/web]\n", "b5/shop/deployment/web"),
+        ("min: 1\nmax: 2\ndepends_on: [deployment/cart]\n", "deployment/cart"),
         ("min: 1\nmax: 2\nsettings: {window: 1s}\n", "window"),
         ("- a\n- list\n", "fields"),
         ("min: [1\n", ""),

@@ -35,8 +35,10 @@
       min: {default: 1}
       mode: {default: enforce}
       dependsOn:
-        description: names of the Circuits in this namespace that the workload depends on
-        items: {maxLength: 253, pattern: *name_pattern}
+        description: what the workload calls; NAME is a Circuit in this namespace, and KIND/NAME or NAMESPACE/KIND/NAME is a workload, such as deployment/cart
+        items: {maxLength: 512, pattern: '^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/){0,2}[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'}
+      callerNamespaces:
+        description: other namespaces whose workloads may pass their surges to this one, and see its trouble, through dependsOn
   status:
     <<: &common_status
       observedGeneration: &generation {type: integer, format: int64, description: generation of the spec that this describes}

@@ -212,7 +212,8 @@ resource_build(struct run *run, struct item *item)
 						     value_string_c(item->namespace) },
 		    { "labels", item->labels }) },
 	    { "spec",
-		value_merge(arena, custom_resource_from_spec(arena, t->spec),
+		value_merge(arena,
+		    custom_resource_from_spec(arena, str_from_c(item->namespace), t->spec),
 		    OBJECT(arena, { "scaleTargetRef", t->workload })) });
 }
 

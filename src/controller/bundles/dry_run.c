@@ -7,6 +7,7 @@
  * event loop wait for the evaluation. */
 #include "controller/bundles/dry_run.h"
 
+#include "base/region_key.h"
 #include "controller/bundles/dry_run_findings.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
@@ -369,6 +370,21 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 	return e == OK ? add_policy(ctx, view, region, &active, baseline.sha256, diag) : e;
 }
 
+/* Returns true if the `depends_on` of a spec has a circuit outside `region`. */
+static bool
+has_remote_circuit(struct value spec, struct str region)
+{
+	struct value keys = wire_get(spec, "depends_on");
+
+	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len; i++) {
+		struct str key = value_str(keys.items[i]);
+
+		if (region_key_is_circuit(key) && !str_eq(region_key_region(key), region))
+			return true;
+	}
+	return false;
+}
+
 /* Reads the circuits whose state can affect a target: those of its region, and its
  * dependencies. A bulk edit would otherwise read all circuits for each object. */
 static enum err
@@ -379,8 +395,8 @@ read_circuits(struct dry_run_ctx *ctx, struct state_view *view, struct diag *dia
 
 	if (edit != NULL && edit->kind == ROW_CIRCUIT)
 		return OK;
-	if (edit != NULL && !value_defined(wire_get(edit->spec, "depends_on")) &&
-	    !value_defined(wire_get(wire_get(edit->row, "spec"), "depends_on")))
+	if (edit != NULL && !has_remote_circuit(edit->spec, ctx->options->region) &&
+	    !has_remote_circuit(wire_get(edit->row, "spec"), ctx->options->region))
 		region = ctx->options->region;
 	return table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &ctx->circuits, diag);
 }

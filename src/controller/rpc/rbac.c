@@ -331,8 +331,9 @@ contains(struct value list, struct value item)
 	return false;
 }
 
-/* A dependency's state appears in the target's decisions, so adding one is a
- * read. One that the stored target has was added by a user who could read it. */
+/* A circuit's state appears in the target's decisions, so adding one is a read. One that the
+ * stored target has was added by a user who could read it. The key of a target needs no role,
+ * because the edge has no effect until that target's spec consents to it. */
 static enum err
 check_dependencies(const struct request *request, struct value raw_spec, struct value stored_row,
     struct diag *diag)
@@ -345,7 +346,8 @@ check_dependencies(const struct request *request, struct value raw_spec, struct 
 	for (uint32_t i = 0; spec.depends_on.tag == VALUE_ARRAY && i < spec.depends_on.len; i++) {
 		struct value key = spec.depends_on.items[i];
 
-		if (!state_access_can_read(request->access, value_str(key)) &&
+		if (region_key_is_circuit(value_str(key)) &&
+		    !state_access_can_read(request->access, value_str(key)) &&
 		    !contains(stored.spec.depends_on, key))
 			return err_set(diag, ERR_DENIED,
 			    "depends_on: adding " STR_FMT

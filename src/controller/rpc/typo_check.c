@@ -1,9 +1,9 @@
 /* Typo detection with "did you mean" suggestions by edit distance.
  *
  * An object in a misspelled region would silently have no effect, so an unknown
- * region is rejected unless the client confirms it. An unknown agent or circuit
- * only produces a note, because it may legitimately be created after the target
- * that refers to it. */
+ * region is rejected unless the client confirms it. An unknown agent, circuit or
+ * callee only produces a note, because it may legitimately be created after the
+ * target that refers to it. */
 #include "controller/rpc/typo_check.h"
 
 #include "base/region_key.h"
@@ -183,16 +183,49 @@ check_agent_formats(struct request *request, struct state_view *view, struct str
 	}
 }
 
-/* Adds a note for the first unknown circuit in depends_on. */
+/* Returns an error that explains why the edge to the target `key` has no effect. The result does
+ * not depend on a target that the user cannot read. */
+static enum err
+check_callee(struct request *request, struct state_view *view, struct str key, struct diag *diag)
+{
+	struct str caller = request->routing.key, found;
+	struct value row, namespaces;
+	struct row_target callee;
+
+	if (str_eq(key, caller))
+		return err_set(diag, ERR_INVAL, STR_FMT " is this target, so it is ignored",
+		    STR_ARG(key));
+	if (!str_eq(region_key_region(key), region_key_region(caller)))
+		return err_set(diag, ERR_INVAL, STR_FMT " is in another region, so it is ignored",
+		    STR_ARG(key));
+	if (!state_access_can_read(request->access, key))
+		return OK;
+	if (state_get(view, STATE_TABLE_TARGET, key, request->arena, &row, NULL) != OK)
+		return state_find(view, STATE_TABLE_TARGET, key, request->arena, &found, diag);
+	row_target_read(row, &callee);
+	if (str_eq(region_key_scope(key), region_key_scope(caller)))
+		return OK;
+	namespaces = callee.spec.caller_namespaces;
+	for (uint32_t i = 0; namespaces.tag == VALUE_ARRAY && i < namespaces.len; i++)
+		if (str_eq(value_str(namespaces.items[i]), region_key_namespace(caller)))
+			return OK;
+	return err_set(diag, ERR_INVAL,
+	    STR_FMT " is ignored until it lists " STR_FMT " in caller_namespaces", STR_ARG(key),
+	    STR_ARG(region_key_namespace(caller)));
+}
+
+/* Adds a note for the first entry of depends_on that has no effect. */
 static void
-check_circuits(struct request *request, struct state_view *view, struct value keys)
+check_dependencies(struct request *request, struct state_view *view, struct value keys)
 {
 	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len; i++) {
+		struct str key = value_str(keys.items[i]), found;
 		struct diag diag = { 0 };
-		struct str found;
+		enum err e = region_key_is_circuit(key) ?
+		    state_find(view, STATE_TABLE_CIRCUIT, key, request->arena, &found, &diag) :
+		    check_callee(request, view, key, &diag);
 
-		if (state_find(view, STATE_TABLE_CIRCUIT, value_str(keys.items[i]), request->arena,
-			&found, &diag) != ERR_NOTFOUND)
+		if (e == OK)
 			continue;
 		request_add_note(request, "depends_on: %s", diag.text);
 		return;
@@ -258,7 +291,7 @@ typo_check_object(struct request *request, enum state_table table, struct value 
 	row_target_spec_read(table == STATE_TABLE_TARGET ? raw_spec : VALUE_UNDEF, &spec);
 	if (spec.actuator.known)
 		check_actuator(request, view, key.region, &spec.actuator);
-	check_circuits(request, view, spec.depends_on);
+	check_dependencies(request, view, spec.depends_on);
 	format_scan_spec(table == STATE_TABLE_TARGET ? ROW_TARGET : ROW_CIRCUIT, raw_spec, &need);
 	check_agent_formats(request, view, key.region, spec.actuator.agent, need);
 	if (spec.known)

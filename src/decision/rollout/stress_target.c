@@ -12,6 +12,7 @@
 #include <math.h>
 
 #include "api/wire/sample.h"
+#include "base/region_key.h"
 #include "decision/rollout/stress_internal.h"
 
 enum {
@@ -454,19 +455,34 @@ capacity_value(const struct model *m, double load)
 	    { "rate", metric_round(arena, stress_number(live, "rate", 0) * load) });
 }
 
-/* Makes the target's dependencies known, with the first one open or all closed. */
+/* Returns the number of circuits in the target's `depends_on`. */
+static uint32_t
+count_circuits(const struct model *m)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < m->spec.depends_on.len; i++)
+		n += region_key_is_circuit(value_str(m->spec.depends_on.items[i]));
+	return n;
+}
+
+/* Makes the circuits in the target's `depends_on` known, with the first one open or all closed. */
 static void
 set_circuits(const struct model *m, bool first_is_open)
 {
 	struct arena *arena = m->stress->step_arena;
 	struct value keys = m->spec.depends_on;
 	struct value *rows = arena_array(arena, keys.len, sizeof(*rows));
+	uint32_t n = 0;
 
-	for (uint32_t i = 0; i < keys.len; i++)
-		rows[i] = ROW_WRITE(arena, circuit, .key = keys.items[i],
-		    .state = row_enum_value(ROW_ENUM_state,
-			first_is_open && i == 0 ? ROW_OPEN : ROW_CLOSED));
-	pipeline_tick_circuits(&m->stress->tick, arena, value_array(rows, keys.len));
+	for (uint32_t i = 0; i < keys.len; i++) {
+		enum row_state state = first_is_open && n == 0 ? ROW_OPEN : ROW_CLOSED;
+
+		if (region_key_is_circuit(value_str(keys.items[i])))
+			rows[n++] = ROW_WRITE(arena, circuit, .key = keys.items[i],
+			    .state = row_enum_value(ROW_ENUM_state, (int)state));
+	}
+	pipeline_tick_circuits(&m->stress->tick, arena, value_array(rows, n));
 }
 
 static struct value
@@ -905,7 +921,7 @@ stress_target(struct stress *s)
 	    wire_get(s->specs[STRESS_CANDIDATE], "settings"), &layer, NULL));
 	scale_settings_apply(&m.settings[STRESS_CANDIDATE], layer);
 	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)
-		if (!scenarios[i].opens_circuit || m.spec.depends_on.len != 0)
+		if (!scenarios[i].opens_circuit || count_circuits(&m) != 0)
 			test_scenario(&m, &scenarios[i], now_s);
 	test_other_hours(&m, now_s);
 	if (!s->subject->only_outages)

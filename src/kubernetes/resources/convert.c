@@ -3,6 +3,7 @@
 #include "kubernetes/resources/convert.h"
 
 #include "api/wire/wire.h"
+#include "base/region_key.h"
 
 enum { RENAME_DEPTH_MAX = 8 }; /* No valid spec has fields this deep. */
 
@@ -130,7 +131,39 @@ workload_kind(struct arena *arena, struct value ref)
 	return str_from(lower, kind.len);
 }
 
-/* Replaces the circuit names in `depends_on` with keys below `prefix`. */
+/* Returns the key for an entry of `dependsOn` in `scope`, which is REGION/NAMESPACE, or "" if the
+ * entry is invalid. An agent writes the spec, so no role is checked for a circuit. An entry can
+ * therefore name only a circuit of its own namespace. */
+static struct str
+dependency_key(struct arena *arena, struct str scope, struct str entry)
+{
+	struct str rest = entry, key;
+	unsigned n_parts = 1;
+
+	for (; str_find(rest, STR("/"), 0) >= 0; rest = region_key_name(rest), n_parts++)
+		if (!is_key_part(region_key_region(rest)))
+			return STR("");
+	if (!is_key_part(rest) || n_parts > 3)
+		return STR("");
+	key = str_from_c(arena_printf(arena, STR_FMT "/%s" STR_FMT,
+	    STR_ARG(n_parts == 3 ? region_key_region(scope) : scope),
+	    n_parts == 1 ? "circuit/" : "", STR_ARG(entry)));
+	return n_parts > 1 && region_key_is_circuit(key) ? STR("") : key;
+}
+
+/* Returns the entry of `dependsOn` for a key, in a resource of `namespace`. */
+static struct str
+dependency_entry(struct str namespace, struct str key)
+{
+	struct str entry = region_key_name(key);
+
+	if (!str_eq(region_key_namespace(key), namespace))
+		return entry;
+	entry = region_key_name(entry);
+	return region_key_is_circuit(key) ? region_key_name(entry) : entry;
+}
+
+/* Replaces the entries of `depends_on` with keys. `prefix` is REGION/NAMESPACE of the resource. */
 static enum err
 dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec, struct diag *diag)
 {
@@ -142,15 +175,15 @@ dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec
 		return err_set(diag, ERR_INVAL, "spec.dependsOn: expected a list");
 	keys = arena_array(arena, names.len, sizeof(*keys));
 	for (uint32_t i = 0; i < names.len; i++) {
-		struct str name = text_or(names.items[i], "");
+		struct str key = dependency_key(arena, str_from_c(prefix),
+		    text_or(names.items[i], ""));
 
-		if (!is_key_part(name))
+		if (key.len == 0)
 			return err_set(diag, ERR_INVAL,
 			    "spec.dependsOn[%u]: expected the name of a Circuit in the same "
-			    "namespace",
+			    "namespace, or a workload as KIND/NAME or NAMESPACE/KIND/NAME",
 			    (unsigned)i);
-		keys[i] = value_string_c(arena_printf(arena, "%s/circuit/" STR_FMT, prefix,
-		    STR_ARG(name)));
+		keys[i] = value_string(key);
 	}
 	*spec = value_object_with(arena, *spec, value_string_c("depends_on"),
 	    value_array(keys, names.len));
@@ -198,7 +231,7 @@ custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind, str
 }
 
 struct value
-custom_resource_from_spec(struct arena *arena, struct value spec)
+custom_resource_from_spec(struct arena *arena, struct str namespace, struct value spec)
 {
 	struct value keys = wire_get(spec, "depends_on"), *names;
 
@@ -207,14 +240,8 @@ custom_resource_from_spec(struct arena *arena, struct value spec)
 	if (keys.tag != VALUE_ARRAY)
 		return spec;
 	names = arena_array(arena, keys.len, sizeof(*names));
-	for (uint32_t i = 0; i < keys.len; i++) {
-		struct str key = value_str(keys.items[i]);
-		size_t start = key.len;
-
-		while (start > 0 && key.p[start - 1] != '/')
-			start--;
-		names[i] = value_string(str_from(key.p + start, key.len - start));
-	}
+	for (uint32_t i = 0; i < keys.len; i++)
+		names[i] = value_string(dependency_entry(namespace, value_str(keys.items[i])));
 	return value_object_with(arena, spec, value_string_c("dependsOn"),
 	    value_array(names, keys.len));
 }

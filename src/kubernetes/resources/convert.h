@@ -14,16 +14,17 @@
 enum custom_resource_kind { CUSTOM_RESOURCE_TARGET, CUSTOM_RESOURCE_CIRCUIT };
 
 /* Converts a whole ScalingTarget or Circuit to its key, REGION/NAMESPACE/KIND/NAME,
- * and its spec. The key and `depends_on` always have the resource's own namespace.
+ * and its spec. The key and the circuits in `depends_on` have the resource's namespace.
  * A target gets `actuator`, unless that is undefined. Returns ERR_INVAL if no
  * key can be formed. The controllers validate the spec and the key's length. */
 MUST_CHECK enum err custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
     struct value resource, struct str region, struct value actuator, struct str *ret_key,
     struct value *ret_spec, struct diag *diag);
 
-/* Converts a valid spec to the `spec` of a custom resource. The caller adds a
+/* Converts a valid spec to the `spec` of a custom resource in `namespace`. The caller adds a
  * target's `scaleTargetRef`. */
-struct value custom_resource_from_spec(struct arena *arena, struct value spec);
+struct value custom_resource_from_spec(struct arena *arena, struct str namespace,
+    struct value spec);
 
 /* Returns the name that a field of a spec has in a custom resource. */
 struct str custom_resource_field_name(struct arena *arena, struct str field);

@@ -288,6 +288,20 @@ def test_older_resource_wins_and_hpa_is_a_conflict(k8s, plane, namespace):
     k8s.wait(newer, "Conflict", text="HorizontalPodAutoscaler")
 
 
+def test_dependency_is_a_workload_of_any_namespace_or_an_own_circuit(k8s, plane, namespace):
+    entries = ["pay", "deployment/cart", "stock/statefulset/db"]
+    target = k8s.target(namespace, dependsOn=entries, callerNamespaces=["mobile"])
+    key = k8s.wait(target, "WorkloadNotFound")["key"]
+    region, spec = key.split("/")[0], k8s.row(key)["spec"]
+    assert spec["caller_namespaces"] == ["mobile"]
+    assert spec["depends_on"] == [
+        f"{region}/{namespace}/circuit/pay",
+        f"{region}/{namespace}/deployment/cart",
+        f"{region}/stock/statefulset/db",
+    ]
+    k8s.wait(k8s.target(plane.namespace(), dependsOn=[f"{namespace}/circuit/pay"]), "InvalidSpec")
+
+
 def test_namespaces_have_separate_names_and_limits(k8s, plane, namespace):
     other = plane.namespace()
     paths = [k8s.circuit(namespace, f"c{i}") for i in range(LIMIT + 1)]

@@ -100,6 +100,7 @@ def test_controller_accepts_the_targets(plane, dev, tmp_path):
         ({"min": 6}, "min must not exceed"),
         ({"mode": "shadow"}, "spec.mode"),
         ({"actuator": {"agent": "a"}}, "spec.actuator"),
+        ({"dependsOn": ["deployment/a", "b/deployment/a"], "callerNamespaces": ["b"]}, None),
         ({"dependsOn": ["eu/other/circuit/db"]}, "spec.dependsOn"),
         ({"settings": {"scaleDown": {"stabilization": "1m"}, "cooldown": 0}}, None),
         ({"settings": {"scaleDown": {"percent": 101}}}, "spec.settings.scaleDown.percent"),

@@ -643,6 +643,23 @@ def test_references_and_suggestions_stay_within_the_role(attacker):
         assert code == expected and b"n1?" not in raw, (args, raw)
 
 
+@pytest.mark.parametrize("cmd", ["target check", "target put"])
+def test_foreign_callee_looks_like_one_that_does_not_exist(fleet, attacker, cmd):
+    key = f"{attacker.region}/shop/deployment/prober"
+
+    def probe(callee):
+        response = attacker.request(cmd, key=key, spec={**SPEC, "depends_on": [callee]})
+        assert response["code"] == "OK", response
+        return response.get("text", "").replace(callee, "CALLEE")
+
+    fleet.root.write("target put", key=key, spec=SPEC)
+    assert probe(TARGET) == probe(TARGET[:-1]) == probe("eu2/nowhere/deployment/vault")
+    # The suggestion for a key of the attacker's own namespace must not be the victim's either.
+    note = probe(f"{attacker.region}/shop/deployment/vault")
+    assert "there is no target" in note and "shop2" not in note
+    fleet.root.write("target delete", key=key)
+
+
 def test_client_id_of_another_user_returns_no_cached_result(fleet, attacker):
     response = attacker.request(
         "target override",

@@ -85,6 +85,11 @@ spec:
                 description: 'agents allowed to report metrics (default: all in the region)'
                 items: {type: string}
                 maxItems: 256
+              callerNamespaces:
+                type: array
+                description: 'other namespaces whose workloads may pass their surges to this one, and see its trouble, through dependsOn'
+                items: {type: string, pattern: '^[-A-Za-z0-9_.]{1,63}$'}
+                maxItems: 256
               concurrency:
                 type: integer
                 description: 'calls that one replica serves at once: its workers, threads or connections, whichever are fewest'
@@ -92,11 +97,11 @@ spec:
                 minimum: 1
               dependsOn:
                 type: array
-                description: names of the Circuits in this namespace that the workload depends on
+                description: 'what the workload calls; NAME is a Circuit in this namespace, and KIND/NAME or NAMESPACE/KIND/NAME is a workload, such as deployment/cart'
                 items:
                   type: string
-                  maxLength: 253
-                  pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+                  maxLength: 512
+                  pattern: '^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/){0,2}[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
                 maxItems: 32
               dialect:
                 type: object

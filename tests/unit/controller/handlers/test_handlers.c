@@ -130,7 +130,7 @@ register_agent(const char *agent)
 		agent));
 }
 
-/* Agents and circuits may be created later, so the put succeeds. */
+/* Agents, circuits and callees may be created later, so the put succeeds. */
 TEST(unknown_references_produce_notes)
 {
 	static const struct {
@@ -145,6 +145,12 @@ TEST(unknown_references_produce_notes)
 		{ "\"actuator\":{\"labels\":{\"role\":\"db\"}}", "has the actuator's labels yet" },
 		{ "\"depends_on\":[\"eu/a/circuit/pay\"]", "" },
 		{ "\"depends_on\":[\"eu/a/circuit/pya\"]", "did you mean eu/a/circuit/pay?" },
+		{ "\"depends_on\":[\"eu/a/d/cart\",\"eu/b/d/open\"]", "" },
+		{ "\"depends_on\":[\"eu/a/d/crat\"]", "did you mean eu/a/d/cart?" },
+		{ "\"depends_on\":[\"eu/a/d/cart\",\"eu/b/d/closed\"]",
+		    "eu/b/d/closed is ignored until it lists a in caller_namespaces" },
+		{ "\"depends_on\":[\"us/a/d/cart\"]", "us/a/d/cart is in another region" },
+		{ "\"depends_on\":[\"eu/a/d/x\"]", "eu/a/d/x is this target" },
 		{ "\"metrics\":[{\"name\":\"jobs\",\"per_replica\":5}]", "" },
 		{ "\"metrics\":[{\"name\":\"request_rate\",\"inverse\":false}]", "" },
 		{ "\"metrics\":[{\"name\":\"jobs\"}]", "metric jobs has no goal" },
@@ -159,6 +165,10 @@ TEST(unknown_references_produce_notes)
 	assert_int_equal(m.response.text.len, 0); /* no agent is registered yet */
 	register_agent("eu-1");
 	put_circuit(m.f, "eu/a/circuit/pay");
+	put_target(m.f, "eu/a/d/cart", 1, 2);
+	put_target(m.f, "eu/b/d/closed", 1, 2);
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f, "{\"key\":\"eu/b/d/open\",\"spec\":{\"caller_namespaces\":[\"a\"]}}"));
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		run_command("target put",
 		    "\"key\":\"eu/a/d/x\",\"spec\":{"

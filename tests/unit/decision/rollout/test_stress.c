@@ -224,8 +224,10 @@ TEST(metrics_of_every_source_follow_the_load)
 
 TEST(open_dependency_freezes_the_target)
 {
-	const struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6",
-		.input = LIVE, .spec = ", \"depends_on\": [\"eu/shop/circuit/pay\"]" };
+	const struct setup setup = {
+		ROW_TARGET, "p", .rules = "desired_replicas := 6", .input = LIVE,
+		.spec = ", \"depends_on\": [\"eu/shop/deployment/cart\", \"eu/shop/circuit/pay\"]"
+	};
 
 	CHECK(&setup, { "", "6", .to = "1 if input.circuits.pay.state == \"open\"\nelse := 6" },
 	    { "open circuit", "6", "60 if input.circuits.pay.state == \"open\"\nelse := 6" });

@@ -88,8 +88,11 @@ TEST(invalid_target_error_names_field)
 	    "group: min (2) times weight (5) is above the group's max (9)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
 	    "depends_on[0]: expected a string, got number");
-	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT "\"]}",
-	    "depends_on[0]: expected a circuit's key, REGION/NAMESPACE/circuit/NAME, got " CHECKOUT);
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"shop/deployment/web\"]}",
+	    "depends_on[0]: expected the key of a target, REGION/NAMESPACE/KIND/NAME, or of a "
+	    "circuit, REGION/NAMESPACE/circuit/NAME, got shop/deployment/web");
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"caller_namespaces\":[1]}",
+	    "caller_namespaces[0]: expected a string, got number");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"labels\":{\"a\":1}}",
 	    "labels: names and values must be text");
 }
