@@ -68,6 +68,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/dashboard/dashboard.h \
 	src/controller/dashboard/internal.h \
 	src/controller/dashboard/inventory.c \
+	src/controller/dashboard/namespace_graph.c \
 	src/controller/dashboard/overview.c \
 	src/controller/dashboard/response_cache.c \
 	src/controller/dashboard/routes.c \
@@ -244,6 +245,7 @@ dashboard_ui_files = \
 	src/controller/dashboard/ui/cluster.js \
 	src/controller/dashboard/ui/detail.js \
 	src/controller/dashboard/ui/embed.sh \
+	src/controller/dashboard/ui/graph.js \
 	src/controller/dashboard/ui/index.html \
 	src/controller/dashboard/ui/overview.js \
 	src/controller/dashboard/ui/policies.js \

@@ -114,6 +114,30 @@ def test_row_has_the_bounds_the_utilization_and_the_cause_of_the_last_change(mak
     assert "jobs is 45" in row["reason"]
 
 
+def test_graph_follows_the_specs(make_fleet):
+    fleet = make_fleet(1, "--scaling-interval", "1s")
+    cart, stock = "eu/shop/deployment/cart", "eu/depot/deployment/stock"
+
+    def put(key, **fields):
+        spec = {"min": 2, "max": 9, "replicas": 2, **fields}
+        fleet.regent_json("target", "put", key, "-", stdin=json.dumps(spec))
+
+    def states():
+        edges = api_get(fleet.any(), "graph?group=eu/shop")["edges"]
+        return {edge["callee"]: edge["state"] for edge in edges}
+
+    put(cart)
+    put(stock)
+    put(WEB, depends_on=[cart, stock])
+    wait_until(lambda: states() == {cart: "active", stock: "unresolved"}, 40, states)
+    put(stock, caller_namespaces=["shop"])
+    wait_until(lambda: states() == {cart: "active", stock: "active"}, 40, states)
+    nodes = api_get(fleet.any(), "graph?group=eu/shop")["nodes"]
+    assert {node["key"]: node["desired"] for node in nodes} == {WEB: 2, cart: 2, stock: 2}
+    groups = api_get(fleet.any(), "overview")["groups"]
+    assert [group["name"] for group in groups if group.get("has_graph")] == ["eu/shop"]
+
+
 def test_missing_metrics_are_explained_without_the_built_in_policy(make_fleet):
     leader = make_fleet(1, "--anonymous-data-api", "--scaling-interval", "1s").leader()
     leader.regent_json(

@@ -26,5 +26,6 @@ dashboard_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc
 	rpc_register(rpc, timeseries_commands, dashboard);
 	rpc_register(rpc, inventory_commands, dashboard);
 	rpc_register(rpc, rule_usage_commands, dashboard);
+	rpc_register(rpc, namespace_graph_commands, dashboard);
 	return dashboard;
 }

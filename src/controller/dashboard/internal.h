@@ -27,7 +27,7 @@ struct dashboard {
 };
 
 extern const struct rpc_command overview_commands[], timeseries_commands[], inventory_commands[],
-    rule_usage_commands[];
+    rule_usage_commands[], namespace_graph_commands[];
 
 /* Returns the dashboard that the request was dispatched to. Thread-safe. */
 static inline struct dashboard *

@@ -79,6 +79,7 @@ struct route {
 static const struct route routes[] = {
 	{ "overview", "dashboard overview", "dashboard overview local", false },
 	{ "objects", "dashboard objects", NULL, false },
+	{ "graph", "dashboard graph", NULL, false },
 	{ "history/", "dashboard history", NULL, false },
 	{ "explain/", "explain", NULL, false },
 	{ "bundles", "dashboard bundles", NULL, false },

@@ -9,7 +9,7 @@
  *      alerts: [{type, severity, status, key, agent, since, until, summary, cause, remedy,
  *      command}], problems_omitted,
  *      annotations: [{time, kind, key, region, user, note, label}],
- *      groups: [{name, targets, circuits, alerts}]}
+ *      groups: [{name, targets, circuits, alerts, has_graph}]}
  *     Severity 0 is critical, 1 is a warning and 2 is intentional.
  *     An annotation's kind is bundle, data or operator.
  *   GET objects?group=&filter=&after=&limit=
@@ -22,6 +22,12 @@
  *     and `reason` is its cause, or else that of the latest decision. `goals` names the
  *     metrics that a target scales on. `signals` has a target's request_rate, or a
  *     circuit's error_rate. `rule` names the rule that decides now.
+ *   GET graph?group=
+ *     {nodes: [{key, alert, desired, ready, in_trouble, waits_for} or {key, missing or hidden}],
+ *      edges: [{caller, callee, state, description, ratio}], edges_omitted}
+ *     Returns the edges of the call graph that begin or end in the group, REGION/NAMESPACE: at
+ *     most 150, between 60 nodes. A callee that the client may not read is `hidden`. Its key is
+ *     only REGION/NAMESPACE if the caller reaches it through a circuit.
  *   GET history/KEY?from=&to=&points=
  *     {from, to, step, known_since, measured_until, truncated, steps,
  *      signals: {NAME: [number or null]},

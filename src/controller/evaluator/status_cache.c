@@ -389,6 +389,9 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 		.observed = observed->known ? observed->replicas : UINT32_MAX,
 		.limits = find_limits(&result->rules),
 		.guard = result->guard == NULL ? "" : result->guard });
+	object->ready = observed->known && observed->ready_known ?
+	    observed->ready :
+	    vec_last(&object->steps).observed;
 	plot_target(cache, object, tick_s, result->input);
 	object->tick_s = tick_s;
 }
@@ -484,12 +487,17 @@ status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 	struct map_entry *entry;
 	size_t n = 0;
 
-	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;)
-		((struct status_group *)entry->data)->alerts = 0;
+	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
+		struct status_group *group = entry->data;
+
+		group->alerts = 0;
+		group->has_graph = false;
+	}
 	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
 		const struct status_object *object = entry->data;
 
 		object->group->alerts += object->alert[0] != '\0';
+		object->group->has_graph |= object->graph.n_edges != 0;
 	}
 	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
 		const struct status_group *group = entry->data;
@@ -499,7 +507,8 @@ status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 			    { "name", value_string_c(arena_strdup(arena, group->name)) },
 			    { "targets", value_int(group->targets) },
 			    { "circuits", value_int(group->circuits) },
-			    { "alerts", value_int(group->alerts) });
+			    { "alerts", value_int(group->alerts) },
+			    { "has_graph", group->has_graph ? value_bool(true) : VALUE_UNDEF });
 	}
 	return value_array(rows, n);
 }

@@ -21,6 +21,7 @@ struct status_group { /* REGION/NAMESPACE */
 	char *name;
 	struct str region;
 	bool visible; /* set by status_cache_set_visibility() */
+	bool has_graph; /* one of its targets has a callee */
 	uint32_t targets, circuits, alerts;
 };
 
@@ -44,6 +45,8 @@ struct status_object {
 	int64_t tick_s; /* of the last tick */
 	struct tick_facts facts; /* of that tick */
 	struct sizing sizing; /* targets only */
+	uint32_t
+	    ready; /* a target's ready replicas, or else the existing ones; UINT32_MAX if unknown */
 	struct call_graph_status graph; /* targets only */
 	void *graph_memory; /* owns the edges of `graph`, and their keys */
 	const char *alert; /* label of its worst problem, or ""; set by the health model */

@@ -237,6 +237,52 @@ FILES = {
 }
 
 
+def call_graph():
+    """Returns a shop whose frontend waits for checkout, which waits for a slow cart."""
+
+    def key(name):
+        namespace, _, name = name.rpartition("/")
+        return f"eu/{namespace or 'shop'}/deployment/{name}"
+
+    def node(name, ready, desired, **fields):
+        return {"key": key(name), "ready": ready, "desired": desired, "alert": "", **fields}
+
+    def edge(caller, callee, state="active"):
+        description = descriptions[state]
+        return dict(caller=key(caller), callee=key(callee), state=state, description=description)
+
+    descriptions = {
+        "active": "passes surges down and trouble up",
+        "cycle": "is ignored, because it is part of a cycle",
+        "not_followed": "is ignored, because the callee's calls do not follow the caller's",
+        "unresolved": "is ignored, because the callee does not exist",
+    }
+    return {
+        "nodes": [
+            node("frontend", 12, 12, in_trouble=True, waits_for=CHECKOUT),
+            node("checkout", 7, 8, in_trouble=True, waits_for=key("cart")),
+            node("cart", 3, 6, in_trouble=True),
+            node("catalog", 5, 5),
+            node("recommend", 2, 2),
+            node("search", 4, 4, alert="override"),
+            node("indexer", 1, 1),
+            {"key": key("depot/stock"), "hidden": True},
+            {"key": key("mailer"), "missing": True},
+        ],
+        "edges": [
+            *(edge("frontend", name) for name in ("checkout", "cart", "catalog", "recommend")),
+            *(edge("checkout", name) for name in ("cart", "catalog")),
+            edge("recommend", "catalog"),
+            edge("cart", "depot/stock"),
+            edge("frontend", "search", "not_followed"),
+            edge("search", "indexer", "cycle"),
+            edge("indexer", "search", "cycle"),
+            edge("checkout", "mailer", "unresolved"),
+        ],
+        "edges_omitted": 0,
+    }
+
+
 class FakeDashboardApi:
     """`page` maps each static path to the (headers, body) that a real controller serves."""
 
@@ -310,6 +356,7 @@ class FakeDashboardApi:
             )
             group["circuits" if "/circuit/" in key else "targets"] += 1
             group["alerts"] += bool(alert)
+            group["has_graph"] = name == "eu/shop"
         return {
             "time": NOW,
             "leader": 2,
@@ -528,6 +575,8 @@ class FakeDashboardApi:
             self.send(handler, history(rest))
         elif first == "explain":
             self.send(handler, self.explain(rest, query))
+        elif first == "graph":
+            self.send(handler, call_graph())
         elif first == "objects":
             self.send(handler, self.objects(query))
         elif path in ("overview", "bundles", "cluster", "agents"):

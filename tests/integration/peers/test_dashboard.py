@@ -3,7 +3,9 @@
 Most run against fake_dashboard_api.py, and the last ones against real controllers.
 """
 import http.client
+import itertools
 import json
+import random
 import re
 import threading
 import time
@@ -22,6 +24,7 @@ from harness.fleet import (
     write,
 )
 
+GRAPH = "/graph/eu/shop"
 URL_HASH = "location.hash"
 FOCUSED_TEXT = "document.activeElement.innerText"
 
@@ -430,14 +433,15 @@ def test_url_cannot_inject_text_into_command(backend, chromium):
     chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
 
 
-VIEWS = ["/", "/" + CHECKOUT, "/" + PAYMENTS, "/policies", "/cluster", "/agents"]
+VIEWS = ["/", "/" + CHECKOUT, "/" + PAYMENTS, "/policies", "/cluster", "/agents", GRAPH]
 
 # Computes the lowest WCAG contrast ratio between any text and its background.
 CONTRAST = """(() => {
 const light = c => { const [r, g, b] = c.match(/[\\d.]+/g).slice(0, 3)
 	.map(v => (v /= 255) <= .04045 ? v / 12.92 : ((v + .055) / 1.055) ** 2.4);
 	return .2126 * r + .7152 * g + .0722 * b; };
-const behind = e => { for (; e; e = e.parentElement) { const c = getComputedStyle(e).backgroundColor;
+const behind = e => { const box = e.closest('.node.cause'); if (box) return getComputedStyle(box.querySelector('rect')).fill;
+	for (; e; e = e.parentElement) { const c = getComputedStyle(e).backgroundColor;
 	if (!/, 0\\)$/.test(c)) return c; } return getComputedStyle(document.documentElement).backgroundColor; };
 return Math.min(...[...document.querySelectorAll('header *, main *')]
 	.filter(e => [...e.childNodes].some(n => n.nodeType === 3 && n.data.trim()) && !e.matches('.time-label-text, option, title'))
@@ -453,6 +457,44 @@ def test_contrast_and_width_hold_in_all_themes(backend, chromium):
                 chromium.emulate(width, scheme=scheme)
                 assert chromium.run(CONTRAST) >= 4.5, (view, scheme)
             assert chromium.run("document.documentElement.scrollWidth") <= width, view
+
+
+def test_graph_marks_where_the_trouble_starts(backend, chromium):
+    chromium.click(".graph-links a")
+    chromium.wait_for_text("The trouble starts at cart", "h1")
+    nodes = chromium.run(
+        "Object.fromEntries([...document.querySelectorAll('.node')].map(node =>"
+        " [...node.querySelectorAll('text')].map(e => e.textContent)).map(([k, ...v]) => [k, v]))"
+    )
+    assert nodes["cart"] == ["3 of 6 replicas", "trouble starts here"]
+    assert nodes["frontend"] == ["12 replicas", "waits for checkout"]
+    assert nodes["depot/stock"] == ["in another namespace", "not visible to you"]
+    assert chromium.run("document.querySelectorAll('.graph .waiting').length") == 2
+    assert "do not follow the caller's" in chromium.text(".ignored-edges")
+    chromium.click(f".graph a[href='#/{CHECKOUT}']")
+    chromium.wait_for_text("checkout has 7 of 8 replicas", "h1")
+    chromium.wait_for_text("eu/shop", ".graph-links")
+
+
+def test_graph_of_any_shape_has_no_overlap_and_says_that_it_is_cut(backend, chromium):
+    rng = random.Random(1)
+    keys = [f"eu/shop/deployment/service-with-a-long-name-{i}" for i in range(60)]
+    pairs = {(keys[0], keys[0]), *((rng.choice(keys), rng.choice(keys)) for _ in range(149))}
+    backend.static_responses["graph"] = {
+        "nodes": [{"key": key} for key in keys],
+        "edges": [{"caller": a, "callee": b, "state": "cycle"} for a, b in pairs],
+        "edges_omitted": 7,
+    }
+    chromium.navigate(GRAPH)
+    chromium.wait_for_text("7 edges not shown")
+    boxes = chromium.run(
+        "[...document.querySelectorAll('.node')].map(e => e.getBoundingClientRect())"
+    )
+    assert len(boxes) == 60
+    for a, b in itertools.combinations(boxes, 2):
+        assert abs(a["x"] - b["x"]) > a["width"] or abs(a["y"] - b["y"]) > a["height"]
+    backend.static_responses["graph"] = {"nodes": [], "edges": []}
+    chromium.wait_for_text("eu/shop has no call graph", "h1")
 
 
 def test_ten_thousand_targets_render_few_elements(backend, chromium):

@@ -92,6 +92,7 @@ READS = {
     "resource status": [{}],
     "dashboard files": [{"version": 1}],
     "dashboard rules": [{}],
+    "dashboard graph": [{"group": group} for group in ("eu2/shop2", "eu2/shop", "eu/shop", "*")],
     "dashboard history": [{}, {"begin": 1}],
     "dashboard objects": [{}, {"group": "eu2/shop2"}, {"limit": 1}],
     "bundle show": [{}, {"version": 1}],
@@ -313,7 +314,9 @@ def populate(root):
         )
         root.write("target put", key=f"{region}/shop/deployment/web", spec=SPEC)
         root.write("circuit put", key=f"{region}/shop/circuit/pay", spec={"service": "pay"})
-    root.write("target put", key=TARGET, spec={**SPEC, "labels": {"a": "secret"}}, **note)
+    callees = ["eu2/shop2/deployment/secret", "eu2/shop/deployment/web"]
+    spec = {**SPEC, "labels": {"a": "secret"}, "depends_on": callees}
+    root.write("target put", key=TARGET, spec=spec, **note)
     root.write("target put", key="eu2/shop2/deployment/secret", spec={**SPEC, "mode": "observe"})
     root.write("circuit put", key=CIRCUIT, spec={"service": "secret"}, **note)
     root.write("target put", key="secret/shop/deployment/web", spec=SPEC)

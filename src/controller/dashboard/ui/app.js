@@ -36,7 +36,7 @@ function render(into, text) {
 const view = { path: null, key: null, draw: null, data: null, stale: false, error: null, loading: 0, paintedMs: 0 };
 let navigationId = 0;
 
-/* Parses the URL fragment: #/KEY@TIME, #/policies/REGION/VERSION/OTHER, #/cluster, #/agents or #/.
+/* Parses the URL fragment: #/KEY@TIME, #/graph/REGION/NAMESPACE, #/policies/REGION/VERSION/OTHER, #/cluster, #/agents or #/.
  *
  * Its names appear in commands that users copy into a shell, and links are untrusted. A fragment with any character that
  * a name cannot contain therefore shows the overview. */
@@ -48,6 +48,7 @@ function parseRoute(hash) {
 	if (p[0] === 'policies') return { path, tab: 1, draw: viewPolicies, load: () => loadPolicies(...p.slice(1)) };
 	if (p[0] === 'cluster') return { path, tab: 2, draw: viewCluster, load: () => request('cluster') };
 	if (p[0] === 'agents' && p.length < 4) return { path, tab: 3, draw: viewAgents, load: loadAgents };
+	if (p[0] === 'graph' && p.length === 3) return { path, tab: 0, draw: viewGraph, load: () => loadGraph(`${p[1]}/${p[2]}`) };
 	if (p.length < 4) return { path, tab: 0, draw: viewOverview, load: () => null };
 	return { path, key: path, tab: 0, draw: viewObject, load: () => loadObject(path, Date.parse(t) / 1e3 || undefined) };
 }

@@ -119,6 +119,7 @@ function viewObject(data) {
 	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status, SEVERITY_TEXT[alert.severity])}${title}</h1>
 ${explanation.now?.headline && html`<p>Decided by a rule: <b>${explanation.now.headline}.</b></p>`}
 ${series.utilization && html`<p>Its load uses ${formatUtilization(series.utilization)} of its ${series.utilization.of}.</p>`}
+${graphLinks(overview.groups.filter(g => g.name === id.group))}
 ${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(a.since)}: `}${sentence(a.summary)}</b> ${renderAdvice(a.cause, a.remedy)}</div>`)}
 <div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${!explanation.object?.spec?.paused && renderActions(id, key, last[2] ?? 1, alerts.some(a => a.status === 'override'))}</div></section>
 <div class="toolbar">${[0, ...RANGES].map(s => html`<button data-span="${s}" aria-pressed="${s === selectedRange}">${s ? formatRange(s) : 'Fit'}</button>`)}

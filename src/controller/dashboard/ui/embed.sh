@@ -7,8 +7,8 @@ set -eu
 cd "$1"
 
 # app.js starts the application, so it comes last.
-scripts="templates.js api_client.js charts.js overview.js detail.js policies.js
-	rollout.js cluster.js agents.js actions.js sign_in.js app.js"
+scripts="templates.js api_client.js charts.js overview.js detail.js graph.js
+	policies.js rollout.js cluster.js agents.js actions.js sign_in.js app.js"
 
 # Prints files without indentation and full-line comments. The leading newline is
 # part of the hashed content.

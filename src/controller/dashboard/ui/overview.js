@@ -54,7 +54,7 @@ ${first && `${overview.problems_omitted ? 'At least ' : ''}${pluralize(count(0),
 ${overview.leader > 0 && `${pluralize(targets, 'target')} and ${pluralize(circuits, 'circuit')}; ${overview.reporting ?? 0} of ${pluralize(overview.agents ?? 0, 'agent')} reporting.`}</p>
 ${overview.leader > 0 && !targets && !circuits && html`<p>No targets or circuits yet. Start with a policy, a target and a circuit:</p>
 <div class="commands">${['bundle push DIR --region REGION', 'target put --help', 'circuit put --help'].map(c => commandButton('regent ' + c))}</div>`}
-</section>`;
+${graphLinks(overview.groups)}</section>`;
 }
 
 const modes = { all: 'all', alerting: 'with problems', targets: 'targets', circuits: 'circuits' };

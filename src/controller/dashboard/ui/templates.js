@@ -57,8 +57,8 @@ const formatUtilization = ({ share }) => `${Math.round(share * 100)}%`;
 
 /* A problem without an icon of its own gets the warning sign, unless it is an intended state. */
 const ICONS = new Set([...document.querySelectorAll('symbol')].map(s => s.id));
-const icon = (name, cls = '', id = name.replace(' ', '')) =>
-	html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${ICONS.has(id) ? id : cls === 'policy' ? 'info' : 'stuck'}"/></svg>`;
+const iconId = (name, cls, id = name.replace(' ', '')) => ICONS.has(id) ? id : cls === 'policy' ? 'info' : 'stuck';
+const icon = (name, cls = '') => html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${iconId(name, cls)}"/></svg>`;
 const commandButton = c => html`<button class="command" data-copy="${c}" title="Copy"><code>${c}</code>${icon('copy')}</button>`;
 const renderAdvice = (cause, remedy, command) => html`<span class="dim">${sentence(cause)}</span>
 ${remedy && html`<div class="remedy">${remedy}</div>`}${command && html`<div>${commandButton(command)}</div>`}`;

@@ -543,6 +543,94 @@ TEST(responses_stay_small_with_10000_targets)
 	buf_fini(&text);
 }
 
+/* The call graph */
+
+#define CART "eu/shop/deployment/cart"
+#define STOCK "eu/depot/deployment/stock"
+#define VAULT "eu/bank/deployment/vault"
+#define APP "eu/mobile/deployment/app"
+
+/* Gives a target active edges to `callees`, which ends with NULL. */
+static void
+tick_graph(const char *key, bool is_in_trouble, const char *waits_for, const char *const *callees)
+{
+	struct call_edge edges[GRAPH_CALLEES_MAX];
+	struct call_graph_status graph = {
+		.edges = edges, .is_in_trouble = is_in_trouble, .waits_for = str_from_c(waits_for)
+	};
+
+	for (; *callees != NULL; callees++)
+		edges[graph.n_edges++] = (struct call_edge){ str_from_c(*callees), CALL_EDGE_ACTIVE,
+			2 };
+	tick_target(key, 4, "", false);
+	status_cache_update_graph(m.seen, str_from_c(key), &graph);
+}
+
+/* Web waits for stock, and reaches the vault through a circuit. The app calls web. */
+static void
+tick_graph_across_namespaces(void)
+{
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f,
+		"{\"key\":\"" WEB "\",\"spec\":{\"depends_on\":[\"" STOCK
+		"\",\"eu/bank/circuit/pay\"]}}"));
+	tick_graph(APP, true, WEB, (const char *[]){ WEB, STOCK, NULL });
+	tick_graph(WEB, true, STOCK, (const char *[]){ STOCK, VAULT, VAULT "2", NULL });
+	tick_graph(STOCK, true, "", (const char *[]){ NULL });
+	tick_graph(VAULT, false, "", (const char *[]){ NULL });
+}
+
+TEST(graph_has_the_edges_that_begin_or_end_in_the_namespace)
+{
+	struct value v;
+
+	tick_graph_across_namespaces();
+	v = run_command("dashboard graph", "{\"group\":\"eu/shop\"}");
+	assert_int_equal(at(v, "edges").len, 4);
+	expect_json(v, "edges/0/caller", "\"" APP "\"");
+	expect_json(v, "edges/1/ratio", "2");
+	expect_json(v, "nodes/1/waits_for", "\"" STOCK "\"");
+	expect_json(v, "nodes/2",
+	    "{\"alert\":\"\",\"desired\":4,\"in_trouble\":true,\"key\":\"" STOCK "\",\"ready\":2}");
+	expect_json(v, "nodes/4", "{\"key\":\"" VAULT "2\",\"missing\":true}");
+	expect_json(run_command("dashboard graph", "{\"group\":\"us/mail\"}"), "nodes", "[]");
+}
+
+TEST(graph_shows_only_what_the_spec_names_of_an_unreadable_namespace)
+{
+	struct value v;
+
+	tick_graph_across_namespaces();
+	m.rbac_enforced = true;
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\",\"region\":\"eu\",\"namespace\":\"shop\",\"role\":\"viewer\"}"));
+	v = run_command("dashboard graph", "{\"group\":\"eu/shop\"}");
+	assert_int_equal(at(v, "nodes").len, 3);
+	assert_int_equal(at(v, "edges").len, 2);
+	expect_json(v, "nodes/0/waits_for", "\"" STOCK "\"");
+	expect_json(v, "nodes/1", "{\"hidden\":true,\"key\":\"" STOCK "\"}");
+	expect_json(v, "nodes/2", "{\"hidden\":true,\"key\":\"eu/bank\"}");
+	expect_json(v, "edges/0/ratio", "");
+	expect_json(v, "edges/1/callee", "\"eu/bank\"");
+	expect_json(run_command("dashboard graph", "{\"group\":\"eu/depot\"}"), "nodes", "[]");
+}
+
+TEST(large_graph_is_cut_and_keeps_its_trouble)
+{
+	struct value v;
+
+	for (int i = 0; i < 100; i++)
+		tick_graph(arena_printf(m.f->arena, "eu/shop/deployment/a%d", i), false, "",
+		    (const char *[]){ WEB, NULL });
+	tick_graph(WEB, true, CART, (const char *[]){ CART, NULL });
+	tick_graph(CART, true, "", (const char *[]){ NULL });
+	v = run_command("dashboard graph", "{\"group\":\"eu/shop\"}");
+	assert_int_equal(at(v, "nodes").len, 60);
+	expect_json(v, "edges/0/callee", "\"" CART "\"");
+	expect_json(v, "edges_omitted", "42");
+}
+
 /* Inventory */
 
 static void
