@@ -132,9 +132,8 @@ def test_selected_time_is_in_url_and_survives_updates(backend, chromium):
     chromium.wait_for_text("Policy input")
     chromium.press("Left", "Left", "Left")
     chromium.wait(f"{URL_HASH}.endsWith('{CHECKOUT}@2026-12-21T02:51:00Z')")
-    chromium.wait_for_text(
-        "the policy proposed 5, and the decision was 6: circuit payments is open"
-    )
+    chromium.wait_for_text("the policy proposed 5, and the decision was 6: p99 latency", ".lead")
+    chromium.wait_for_text("circuit payments is open", ".trace")
     chromium.wait_for_text("Input not stored")
     before = chromium.text(".lead")
     chromium.click("[data-span='3600']")
