@@ -17,6 +17,7 @@ agent_tests = \
 	tests/unit/agent/ingest/test_collectors \
 	tests/unit/agent/ingest/test_exporter_samples \
 	tests/unit/agent/ingest/test_push_api \
+	tests/unit/agent/kubernetes/test_convert \
 	tests/unit/agent/kubernetes/test_informer \
 	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/kubernetes/test_removal_plan \
@@ -36,6 +37,7 @@ EXTRA_DIST += \
 tests_unit_agent_actuator_test_choice_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_drift_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_exec_hook_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_kubernetes_test_convert_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(NET_LIBS) \
 	$(TEST_LIBS)
 tests_unit_agent_ingest_test_exporter_samples_SOURCES = \
