@@ -10,18 +10,19 @@ static struct node_reading
 read_windows(const struct window_store *windows, struct str key, int64_t at_s)
 {
 	struct window_arrivals arrivals = window_store_arrivals(windows, key, at_s);
+	/* A proxy in trouble may miss a scrape. The calls that have ended then stand in. */
+	bool is_counted = arrivals.recent_rate >= 0;
 	struct metric_sums sums;
 	double calls;
 
-	if (arrivals.recent_rate < 0 ||
-	    !window_store_sums(windows, key, FORECAST_STEP_S, at_s, &sums))
+	if (!window_store_sums(windows, key, FORECAST_STEP_S, at_s, &sums))
 		return (struct node_reading){ .is_known = false };
 	calls = (double)sums.requests;
 	return (struct node_reading){
-		.is_known = true,
-		.is_prompt = arrivals.source != ARRIVALS_FROM_ENDED_CALLS &&
+		.is_known = is_counted || calls > 0,
+		.is_prompt = is_counted && arrivals.source != ARRIVALS_FROM_ENDED_CALLS &&
 		    arrivals.interval_s <= PROMPT_INTERVAL_MAX_S,
-		.rate = arrivals.recent_rate,
+		.rate = is_counted ? arrivals.recent_rate : calls / FORECAST_STEP_S,
 		.good = MAX(calls - (double)sums.errors, 0) / FORECAST_STEP_S,
 		.calls = calls,
 		.failed_share = calls > 0 ? (double)sums.errors / calls : 0,

@@ -54,8 +54,10 @@ excess_note(struct node *node, const struct tick_result *result)
 {
 	double rate = input_number(wire_get(result->input, "arrivals"), "weighted_rate");
 	double usual = input_number(wire_get(result->input, "capacity"), "rate");
+	/* A tick may already have raised `usual` by the first part of the surge. */
+	bool has_scaled_out = rate > 0 && result->desired > result->before;
 
-	if (node->surge.caller == NULL && !is_beyond_chance(rate, usual))
+	if (node->surge.caller == NULL && !has_scaled_out && !is_beyond_chance(rate, usual))
 		return;
 	node->surge.rate = servable_share(result) * rate;
 	node->surge.is_held_back |= result->piles_up;
