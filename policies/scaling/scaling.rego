@@ -429,11 +429,18 @@ rate_text := sprintf("a forecast of %v calls/s", [short(call_rate)]) if call_rat
 
 else := sprintf("%v calls/s", [short(call_rate)])
 
-time_text := sprintf("%v s, due to %s,", [short(input.capacity.call_time_s), input.capacity.waits_for]) if input.capacity.waits_for
+# Returns the shortest name by which this target's team knows the object `key`.
+object_text(key) := concat("", [kind, namespace, parts[3]]) if {
+	parts := split(key, "/")
+	kind := object.get({"circuit": "the circuit "}, parts[2], "")
+	namespace := object.get({input.namespace: ""}, parts[1], concat("", [parts[1], "/"]))
+}
+
+time_text := sprintf("%v s, due to %s,", [short(input.capacity.call_time_s), object_text(input.capacity.waits_for)]) if input.capacity.waits_for
 
 else := sprintf("%v s", [short(input.capacity.call_time_s)])
 
-arrival_text := sprintf("%v calls/s arrive or are on their way from %s,", [short(arrival_rate), input.arrivals.caller]) if input.arrivals.caller
+arrival_text := sprintf("%v calls/s arrive or are on their way from %s,", [short(arrival_rate), object_text(input.arrivals.caller)]) if input.arrivals.caller
 
 else := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == input.arrivals.rate
 
@@ -467,7 +474,7 @@ symptom_texts := {
 	"stalled_scrapes": "scrapes of running replicas time out",
 }
 
-symptom_text := sprintf("%s because of %s", [symptom_texts[input.capacity.symptom], input.capacity.waits_for]) if input.capacity.waits_for
+symptom_text := sprintf("%s because of %s", [symptom_texts[input.capacity.symptom], object_text(input.capacity.waits_for)]) if input.capacity.waits_for
 
 else := symptom_texts[input.capacity.symptom]
 
@@ -492,7 +499,7 @@ reasons contains symptom_text if {
 	not response
 }
 
-reasons contains sprintf("%s is in trouble, or has just been", [input.capacity.waits_for]) if not holds.symptom
+reasons contains sprintf("%s is in trouble, or has just been", [object_text(input.capacity.waits_for)]) if not holds.symptom
 
 reasons contains sprintf("%v%% of the calls are rejected", [percent(rejected)]) if rejected > 0.01
 

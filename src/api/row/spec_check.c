@@ -417,8 +417,8 @@ check_string(const struct spec_field *f, const char *at, struct value v, struct 
 		return name_check(NAME_ID, value_str(v), at, diag);
 	if (f->type == SPEC_OBJECT_KEY && !is_object_key(value_str(v)))
 		return err_set(diag, ERR_INVAL,
-		    "%s: expected the key of a target, REGION/NAMESPACE/KIND/NAME, or of a circuit, "
-		    "REGION/NAMESPACE/circuit/NAME, got " STR_FMT,
+		    "%s: expected the key of a target, REGION/NAMESPACE/KIND/NAME, or of a "
+		    "circuit, REGION/NAMESPACE/circuit/NAME, got " STR_FMT,
 		    at, STR_ARG(value_str(v)));
 	return f->max == 0 || (v.len != 0 && v.len <= f->max) ?
 	    OK :

@@ -836,6 +836,9 @@ tick_job_run(void *data)
 		sweep_forecasters(job->evaluator, 0);
 		rollup_recorder_reset(&job->evaluator->recorder);
 		circuit_index_reset(&job->evaluator->circuit_index);
+		windows_lock(job->evaluator->windows);
+		call_graph_reset(windows_call_graph(job->evaluator->windows));
+		windows_unlock(job->evaluator->windows);
 	}
 	job->evaluator->forecast_term = job->term;
 	e = replica_open_view(job->evaluator->replica, &view, &job->diag);

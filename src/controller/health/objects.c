@@ -554,8 +554,11 @@ check_callees(const struct object_check *s)
 		return;
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_QUOTA_REACHED,
-		.summary = arena_printf(s->arena, "%s has more than %d callees", s->name,
-		    GRAPH_CALLEES_MAX),
+		.summary = graph->n_edges > GRAPH_CALLEES_MAX ?
+		    arena_printf(s->arena, "%s has more than %d callees", s->name,
+			GRAPH_CALLEES_MAX) :
+		    arena_printf(s->arena, "%s is in a namespace with more than %d edges", s->name,
+			GRAPH_NAMESPACE_EDGES_MAX),
 		.cause = arena_printf(s->arena,
 		    "The edge to " STR_FMT " and all later ones are ignored.",
 		    STR_ARG(last->callee)),

@@ -263,7 +263,7 @@ capacity_fails_fast(const struct capacity *c, const struct forecast_sample *s)
 	    times_failed_calls && s->error_share > BAD_FEW && holds_fewer_calls);
 }
 
-/* Returns the calls per second while a queue fills. Fewer calls end then, although no fewer arrive. */
+/* Returns the call rate while a queue fills. Fewer calls end then, but no fewer arrive. */
 static inline double
 capacity_held_rate(const struct capacity *c, const struct observation *o)
 {

@@ -20,6 +20,9 @@
 /* A circuit leads to every target of its service, so 32 entries of `depends_on` could otherwise
  * stand for any number of edges. This allows two targets for each entry. */
 enum { GRAPH_CALLEES_MAX = 64 };
+/* No CPU budget covers the graph, so this bounds what one team adds to each tick: a few
+ * milliseconds. It allows five callees for each of a thousand services. */
+enum { GRAPH_NAMESPACE_EDGES_MAX = 5000 };
 /* The time in which the trouble of a callee or a circuit leaves the readings of a caller with ten
  * calls per second. A longer one would let a fault that returns every minute deny an overloaded
  * caller all its steps. */
@@ -43,6 +46,9 @@ void call_graph_builder_add(struct call_graph_builder *builder, enum row_object 
 struct call_graph *call_graph_build(struct call_graph_builder *builder,
     const struct call_graph *previous);
 
+/* Discards all that the graph has learned, and keeps its edges. */
+void call_graph_reset(struct call_graph *graph);
+
 /* Frees a graph; `graph` may be NULL. */
 void call_graph_free(struct call_graph *graph);
 
@@ -50,8 +56,8 @@ void call_graph_free(struct call_graph *graph);
 
 /* What the other targets of the graph mean for one evaluation. All zeros changes nothing. */
 struct graph_input {
-	/* In an event, the calls per second that the target would get if its callers held none back,
-	 * and the key of the caller that adds most to them. The rate is 0 while they keep up. */
+	/* In an event, the calls per second that the target would get if its callers held none
+	 * back, and the key of the caller that adds most to them. The rate is otherwise 0. */
 	double expected_rate;
 	struct str caller;
 	double usual_rate; /* With those, the target's calls per second in the preceding minute. */

@@ -26,10 +26,14 @@ enum {
 	IGNORED_CALLS = 4, /* Small counts stray by this many beyond their standard errors. */
 };
 
+/* A callee that gets less of its usual calls has no surge coming. Its caller is full of other
+ * calls, which may be so long that none has ended yet. The rest is for chance. */
+#define LEAST_USUAL_SHARE 0.75
+
 /* Callers */
 
-/* Returns true if `rate` would be a surge for replicas that were sized for `usual` calls per second.
- * This is the test `has_surge` of the default policy. It does not use the real size, because a
+/* Returns true if `rate` would be a surge for replicas that were sized for the `usual` one. This
+ * is the test `has_surge` of the default policy. It does not use the real size, because a
  * caller with replicas to spare also fills up, with calls that wait for its callees. */
 static bool
 is_beyond_chance(double rate, double usual)
@@ -39,14 +43,19 @@ is_beyond_chance(double rate, double usual)
 	return SURGE_S * rate - servable - IGNORED_CALLS > 3 * sqrt(servable);
 }
 
-/* Returns the share of its load that the decided size can serve. Calls beyond a ceiling fail at the
+/* Returns as much of `rate` as the decided size can serve. Calls beyond a ceiling fail at the
  * target, and never reach its callees. */
 static double
-servable_share(const struct tick_result *result)
+servable_rate(const struct node *node, const struct tick_result *result, double rate)
 {
+	bool has_limit = input_number(wire_get(result->input, "spec"), "concurrency") > 0;
 	double full_size = FORECAST_UTILIZATION * result->proposed;
 
-	return result->desired < full_size ? result->desired / full_size : 1;
+	/* Without a limit, the proposal is no need. The full replicas show what each can serve. */
+	if (!has_limit && result->desired >= result->spec.max)
+		return MIN(rate,
+		    node->surge.inflow.ended_rate * result->desired / MAX(result->before, 1));
+	return result->desired < full_size ? rate * result->desired / full_size : rate;
 }
 
 void
@@ -59,7 +68,7 @@ excess_note(struct node *node, const struct tick_result *result)
 
 	if (node->surge.caller == NULL && !has_scaled_out && !is_beyond_chance(rate, usual))
 		return;
-	node->surge.rate = servable_share(result) * rate;
+	node->surge.rate = servable_rate(node, result, rate);
 	node->surge.is_held_back |= result->piles_up;
 }
 
@@ -104,13 +113,12 @@ expect_surge(struct node *node)
 			main_caller = caller;
 		}
 	}
+	least = MAX(least, LEAST_USUAL_SHARE * surge->inflow.usual_rate);
 	if (!rule_acts(CONTROL_RULE_PASSED_SURGE, main_caller != NULL && is_following(node, least)))
 		return;
 	surge->expected_rate = expected;
 	surge->caller = main_caller;
 	surge->is_held_back = true;
-	/* Its evaluation replaces this. A target that waits for its tick has none. */
-	surge->rate = expected;
 }
 
 /* The walk */

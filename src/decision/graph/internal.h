@@ -43,8 +43,7 @@ struct node_trouble {
 	unsigned calm_steps; /* From which those were learned. */
 	int64_t since_ns; /* The start of its trouble; 0 = it has none. */
 	int64_t waits_since_ns, waited_ns; /* The first and the last tick with a `waits_for`. */
-	bool
-	    awaits_replicas; /* The deepest service that it waits for, or else itself, is growing. */
+	bool awaits_replicas; /* The deepest service that it waits for is growing, or it is. */
 	double slowdown_s; /* What slower work adds to a call here and below, without any queue. */
 };
 
@@ -87,7 +86,7 @@ struct node {
 struct call_graph {
 	struct arena *arena;
 	struct map by_key;
-	/* Connected nodes are adjacent, and each caller precedes the callees of its active edges. */
+	/* Connected nodes are adjacent, and callers precede the callees of their active edges. */
 	VEC(struct node *) nodes;
 	int64_t tick_ns;
 };

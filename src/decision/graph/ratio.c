@@ -20,10 +20,10 @@ enum {
 	/* A callee that gets no call beside this many of its callers is not called by them. */
 	UNFOLLOWED_CALLS = 1000,
 };
-/* A call that takes longer than this reaches its callee in the next step too often. */
-#define SLOPE_LATENCY_MAX_S 1.5
-/* The shorter calls still lose up to a quarter of the slope to the next step. */
-#define SLOPE_MEASURED 0.75
+/* Longer calls leave less than a quarter of the slope to measure. */
+#define SLOPE_LATENCY_MAX_S 5.0
+/* Two proxies are scraped up to a second apart, which hides 15% of it. */
+#define SLOPE_MEASURED 0.85
 #define REFUTED_SHARE 0.25 /* An edge with less of the callee's ratio is hardly an edge. */
 
 static bool
@@ -51,12 +51,16 @@ learn_slope(struct edge *edge)
 	/* The standard error of that change for Poisson counts. A smaller change may be an error of
 	 * the measurement, as under a load generator with a fixed rate. */
 	double noise = sqrt((caller->reading.rate + caller->previous.rate) / FORECAST_STEP_S);
+	/* A call may reach the callee as late as it ends. The tenth of the calls that a delay of a
+	 * second moves to the next step takes 15% from the slope between two steps. */
+	double measurable = 1 - 1.5 * caller->reading.latency_s / FORECAST_STEP_S;
 
 	if (!has_prompt_steps(edge->caller) || !has_prompt_steps(edge->callee) ||
 	    fabs(change) <= noise)
 		return;
 	slope->samples = MIN(slope->samples + 1, (unsigned)SLOPE_SAMPLES_MAX);
-	deviation = (callee->reading.rate - callee->previous.rate) / change - slope->mean;
+	deviation = (callee->reading.rate - callee->previous.rate) / (measurable * change) -
+	    slope->mean;
 	slope->mean += deviation / slope->samples;
 	if (slope->samples > 1)
 		add_to_mean(&slope->variance, deviation * deviation, slope->samples - 1);

@@ -12,9 +12,11 @@ struct candidate { /* Any target. It becomes a node once it has an edge. */
 	struct str key, metric_key;
 	struct value depends_on, caller_namespaces;
 	struct node *node;
+	const struct candidate *last_caller; /* The latest one that has got an edge to it. */
 };
 
-struct candidates {
+struct candidates { /* The targets of one service. */
+	const struct candidate *last_caller; /* The latest one that has got edges to all of them. */
 	VEC(struct candidate *) list;
 };
 
@@ -23,6 +25,7 @@ struct call_graph_builder {
 	struct map targets; /* Key to struct candidate. */
 	struct map services; /* REGION/NAMESPACE/SERVICE to struct candidates. */
 	struct map circuits; /* Key to the C string REGION/NAMESPACE/SERVICE. */
+	struct map n_edges; /* REGION/NAMESPACE to the number of edges of its callers. */
 };
 
 /* Collecting the rows */
@@ -144,48 +147,76 @@ find_edge(const struct node *caller, struct str callee_key)
 	return NULL;
 }
 
-/* Adds an edge to `callee`, or an unresolved one if that is NULL. The first edge beyond the limit
- * stays as a record of the limit. */
-static void
-add_edge(struct call_graph *graph, struct candidate *from, struct str key, struct candidate *callee)
+/* Returns true if the caller's last edge records that a limit was reached. */
+static bool
+is_over_limit(const struct candidate *caller)
 {
-	struct node *caller = get_node(graph, from);
-	struct edge edge = { .state = CALL_EDGE_UNRESOLVED };
+	return caller->node != NULL && caller->node->edges.n != 0 &&
+	    vec_last(&caller->node->edges).state == CALL_EDGE_OVER_LIMIT;
+}
 
-	if (caller->edges.n > GRAPH_CALLEES_MAX || find_edge(caller, key) != NULL)
+/* Adds an edge to `callee`, or an unresolved one if that is NULL. */
+static void
+add_edge(struct call_graph *graph, struct call_graph_builder *builder, struct candidate *from,
+    struct str key, struct candidate *callee)
+{
+	struct str scope = region_key_scope(from->key);
+	uintptr_t n_edges = (uintptr_t)map_get(&builder->n_edges, scope);
+	struct edge edge = { .state = CALL_EDGE_UNRESOLVED };
+	struct node *caller = get_node(graph, from);
+
+	if (callee != NULL ? callee->last_caller == from : find_edge(caller, key) != NULL)
 		return;
-	if (caller->edges.n == GRAPH_CALLEES_MAX)
+	if (caller->edges.n == GRAPH_CALLEES_MAX || n_edges >= GRAPH_NAMESPACE_EDGES_MAX) {
 		edge.state = CALL_EDGE_OVER_LIMIT;
-	else if (callee != NULL)
-		edge = (struct edge){ .caller = caller,
-			.callee = get_node(graph, callee),
-			.state = CALL_EDGE_ACTIVE };
-	edge.callee_key = copy_str(graph->arena, key);
+	} else if (callee != NULL) {
+		callee->last_caller = from;
+		edge.caller = caller;
+		edge.callee = get_node(graph, callee);
+		edge.state = CALL_EDGE_ACTIVE;
+	}
+	edge.callee_key = edge.callee != NULL ? edge.callee->key : copy_str(graph->arena, key);
 	avec_push(graph->arena, &caller->edges, edge);
+	IGNORE_RESULT(map_put(&builder->n_edges, scope, (void *)(n_edges + 1)));
 }
 
 /* A circuit may protect something that Regent does not scale, so it need not lead to a target. */
 static void
-resolve_entry(struct call_graph *graph, const struct call_graph_builder *builder,
+resolve_circuit(struct call_graph *graph, struct call_graph_builder *builder,
     struct candidate *caller, struct str key)
 {
 	const char *service = map_get(&builder->circuits, key);
-	const struct candidates *providers;
+	struct candidates *providers = service == NULL ?
+	    NULL :
+	    map_get(&builder->services, str_from_c(service));
 
-	if (!region_key_is_circuit(key)) {
-		struct candidate *callee = map_get(&builder->targets, key);
-
-		add_edge(graph, caller, key,
-		    callee != NULL && has_consented(callee, caller->key) ? callee : NULL);
+	if (providers == NULL || providers->last_caller == caller)
 		return;
-	}
-	providers = service == NULL ? NULL : map_get(&builder->services, str_from_c(service));
-	for (size_t i = 0; providers != NULL && i < providers->list.n && i <= GRAPH_CALLEES_MAX;
-	     i++) {
+	providers->last_caller = caller;
+	for (size_t i = 0; i < MIN(providers->list.n, (size_t)GRAPH_CALLEES_MAX + 1); i++) {
 		struct candidate *callee = providers->list.items[i];
 
-		if (has_consented(callee, caller->key))
-			add_edge(graph, caller, callee->key, callee);
+		if (!is_over_limit(caller) && has_consented(callee, caller->key))
+			add_edge(graph, builder, caller, callee->key, callee);
+	}
+}
+
+static void
+resolve_entries(struct call_graph *graph, struct call_graph_builder *builder,
+    struct candidate *caller)
+{
+	struct value keys = caller->depends_on;
+
+	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len && !is_over_limit(caller);
+	     i++) {
+		struct str key = value_str(keys.items[i]);
+		struct candidate *callee = map_get(&builder->targets, key);
+
+		if (region_key_is_circuit(key))
+			resolve_circuit(graph, builder, caller, key);
+		else
+			add_edge(graph, builder, caller, key,
+			    callee != NULL && has_consented(callee, caller->key) ? callee : NULL);
 	}
 }
 
@@ -376,13 +407,8 @@ call_graph_build(struct call_graph_builder *builder, const struct call_graph *pr
 
 	graph->arena = arena_new();
 	graph->tick_ns = previous != NULL ? previous->tick_ns : 0;
-	for (size_t i = 0; (entry = map_next(&builder->targets, &i)) != NULL;) {
-		struct candidate *caller = entry->data;
-		struct value keys = caller->depends_on;
-
-		for (uint32_t k = 0; keys.tag == VALUE_ARRAY && k < keys.len; k++)
-			resolve_entry(graph, builder, caller, value_str(keys.items[k]));
-	}
+	for (size_t i = 0; (entry = map_next(&builder->targets, &i)) != NULL;)
+		resolve_entries(graph, builder, entry->data);
 	if (graph->nodes.n != 0)
 		sort_nodes(graph, builder->arena);
 	for (size_t i = 0; previous != NULL && i < graph->nodes.n; i++) {
@@ -394,9 +420,23 @@ call_graph_build(struct call_graph_builder *builder, const struct call_graph *pr
 	map_fini(&builder->targets);
 	map_fini(&builder->services);
 	map_fini(&builder->circuits);
+	map_fini(&builder->n_edges);
 	arena_free(builder->arena);
 	mem_free(builder);
 	return graph;
+}
+
+void
+call_graph_reset(struct call_graph *graph)
+{
+	for (size_t i = 0; i < graph->nodes.n; i++) {
+		struct node *node = graph->nodes.items[i];
+
+		memset(&node->state, 0, sizeof(node->state));
+		memset(&node->input, 0, sizeof(node->input));
+		for (size_t k = 0; k < node->edges.n; k++)
+			node->edges.items[k].slope = (struct edge_slope){ 0 };
+	}
 }
 
 void

@@ -28,7 +28,7 @@ enum {
 	NEW_NORMAL_S = 60, /* A target that has no symptom for this long has merely changed. */
 };
 #define SLOWER 1.5 /* As for a symptom (capacity/internal.h). */
-#define UNTIMED_SLOWDOWN_MAX 3.0 /* A doubling from 70% serves calls that are this much slower. */
+#define UNTIMED_SLOWDOWN_MAX 3.0 /* A doubling from 70% serves calls that are this slow. */
 #define FAILING_SHARE 0.01 /* What a p99 allows. */
 #define EXPLAINED_SHARE 0.5 /* The callees are then the main cause. */
 
@@ -107,19 +107,23 @@ edge_effect(const struct edge *edge)
 	};
 }
 
-/* Returns the share of the caller's trouble that `effect` accounts for. A caller that only has a
- * queue of its own has no delay to explain, so the least delay is that of a symptom. */
+/* Returns the share of the caller's trouble that `effect` accounts for. */
 static double
 explained_share(const struct node_state *caller, struct effect effect)
 {
 	const struct node_trouble *normal = &caller->trouble;
 	const struct node_reading *r = &caller->reading;
+	/* A caller that does not await the answers has none of the callee's delay. */
+	double felt_s = MIN(effect.delay_s, r->latency_s - normal->latency_s);
+	/* A caller that only has a queue of its own has no delay to explain. */
 	double delay_s = MAX(r->service_s - normal->service_s, (SLOWER - 1) * normal->service_s);
-	double share = delay_s > 0 ? effect.delay_s / delay_s : 0;
+	double delay_share = delay_s > 0 ? felt_s / delay_s : 0, failed_share;
 
 	if (!is_failing(normal, r))
-		return share;
-	return MAX(share, effect.failed_share / (r->failed_share - normal->failed_share));
+		return delay_share;
+	failed_share = effect.failed_share / (r->failed_share - normal->failed_share);
+	/* A delay fails calls only through timeouts, which make them clearly slower. */
+	return is_slower(normal, r) ? MAX(delay_share, failed_share) : failed_share;
 }
 
 /* Returns the callee that explains most of the node's trouble, or NULL unless all of them together

@@ -41,15 +41,23 @@ def test_surge_passes_a_caller_with_replicas_to_spare():
     [
         {"load": 10, "call_duration": "100ms"},
         {"load": 3, "call_duration": "500ms"},
+        {"load": 10, "call_duration": "8s"},
         {"cheap_requests": 1000, "call_duration": "20ms"},
         {"abandoned_requests": 500},
     ],
-    ids=["cached pages", "costly pages without callees", "cheap flood", "abandoned requests"],
+    ids=["cached pages", "costly pages", "hanging pages", "cheap flood", "abandoned requests"],
 )
 def test_calls_that_bring_the_callees_no_work_buy_them_no_replicas(event):
     scenario = shop.with_event(shop.shop(**BRIEF), "frontend", 40, **event)
     result = run(scenario)
     assert all(peak(result, name) <= scenario["services"][name]["instances"] for name in CALLEES)
+
+
+@pytest.mark.parametrize("statement", [{"concurrency": 8}, {}])
+def test_caller_at_its_max_passes_on_only_what_it_serves(statement):
+    scenario = shop.with_event(shop.shop(**BRIEF), "frontend", 100, load=10)
+    scenario["services"]["frontend"]["target"] = {"min": 4, "max": 4, **statement}
+    assert peak(run(scenario), "catalog") <= 5
 
 
 def test_edges_change_nothing_while_the_callers_keep_up():

@@ -122,9 +122,9 @@ TEST(only_the_edges_of_a_cycle_are_ignored)
 	call_graph_free(graph);
 }
 
-TEST(chain_of_all_targets_of_a_region_needs_no_recursion)
+TEST(longest_chain_needs_no_recursion_and_a_further_edge_is_over_the_limit)
 {
-	enum { N = 20000 };
+	enum { N = GRAPH_NAMESPACE_EDGES_MAX };
 	struct arena *arena = arena_new();
 	struct object_spec *objects = arena_array(arena, N, sizeof(*objects));
 	struct call_graph *graph;
@@ -137,6 +137,9 @@ TEST(chain_of_all_targets_of_a_region_needs_no_recursion)
 	objects[N - 1].spec = SPEC("");
 	graph = build(objects, N, graph);
 	assert_edges(graph, SHOP "s0", "s1:active");
+	objects[N - 1].spec = SPEC(CALLS(KEY("typo") ", " KEY("s0") ", " KEY("s1")));
+	graph = build(objects, N, graph);
+	assert_edges(graph, objects[N - 1].key, "typo:unresolved s0:over_limit");
 	call_graph_free(graph);
 	arena_free(arena);
 }
@@ -305,7 +308,7 @@ TEST(rebuilt_graph_keeps_its_ratios_and_names_the_caller)
 	assert_int_equal(triple_the_load(&shop, 160, CATALOG_MS), 11);
 	assert_non_null(strstr(fixture_text(&shop.targets[CATALOG], shop.targets[CATALOG].row,
 				   "reason"),
-	    "300 calls/s arrive or are on their way from " SHOP "web"));
+	    "300 calls/s arrive or are on their way from shop/web"));
 	shop_fini(&shop);
 }
 
@@ -362,6 +365,25 @@ TEST(callee_explains_its_share_of_the_delay_until_it_has_left_the_readings)
 	shop.graph = build(shop.objects, SERVICES, shop.graph);
 	assert_int_not_equal(run_slow(&shop, 20, WEB_MS, CATALOG_MS, 0).waits_for.len, 0);
 	assert_int_equal(run_slow(&shop, 10, WEB_MS, CATALOG_MS, 0).waits_for.len, 0);
+	shop_fini(&shop);
+}
+
+TEST(callee_whose_answers_are_not_awaited_explains_nothing)
+{
+	struct shop shop;
+
+	shop_init(&shop, "");
+	assert_int_equal(run_slow(&shop, 10, WEB_MS, CATALOG_MS + 500, 0).waits_for.len, 0);
+	shop_fini(&shop);
+}
+
+TEST(new_leader_has_learned_nothing)
+{
+	struct shop shop;
+
+	shop_init(&shop, "");
+	call_graph_reset(shop.graph);
+	assert_int_equal(triple_the_load(&shop, 160, CATALOG_MS), 4);
 	shop_fini(&shop);
 }
 
