@@ -122,6 +122,10 @@ def table(trials):
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 
+# Of Regent's failed calls over a peer's. At the default rate, the slow leaf has too few for one.
+BOUNDS = {("step", "oracle"): "<= 3", ("step", "hpa"): "<= 0.5"}
+
+
 def rows(trials):
     """Yields the arguments of `row` in contrib/bench."""
     for (event, controller), rounds in trials.items():
@@ -133,4 +137,5 @@ def rows(trials):
         for peer in ("oracle", "hpa", "regent-no-edges") if controller == "regent" else ():
             if (event, peer) in trials:
                 ratio = figures["failed"] / max(combine(trials[event, peer])["failed"], 1)
-                yield f"{prefix}.failed_over_{peer} {ratio:.2f} x"
+                bound = BOUNDS.get((event, peer), "")
+                yield f"{prefix}.failed_over_{peer} {ratio:.2f} x {bound}".rstrip()

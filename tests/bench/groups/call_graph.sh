@@ -5,7 +5,10 @@
 
 group_call_graph() {
 	local output=$build/call-graph fields
-	prepare regent regentd regent-agent pool-hook
+	prepare regent regentd regent-agent pool-hook tests/bench/harm/bench_graph
+	log "the same services in the model:"
+	python3 "$top/tests/bench/harm/shop_table.py" "$build" "${SEED:-59}" >&2 ||
+		fail "shop_table.py failed"
 	install haproxy gunicorn iproute2 tini
 	rm -rf "$output"
 	log "the table, the decisions and Regent's reports will be in $output"

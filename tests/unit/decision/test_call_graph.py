@@ -73,6 +73,16 @@ def test_only_the_slower_leaf_takes_a_step():
     assert result["failed"] <= 0.6 * run(shop.without_edges(shop.slower_leaf(**BRIEF)))["failed"]
 
 
+def test_passing_fault_of_a_callee_measures_no_limit_of_its_callers():
+    def limited(**options):
+        scenario = shop.with_event(shop.shop(), "catalog", 60, capacity=0.2)
+        decisions = run(scenario, seed=3, **options)["decisions"]
+        return {d["object"] for d in decisions if "measured limit" in d["reason"]} - {"catalog"}
+
+    assert not limited()
+    assert limited(without=["explained_limit"])
+
+
 def test_own_slower_release_of_a_caller_gets_its_steps():
     scenario = shop.with_event(shop.shop(**BRIEF), "frontend", 100, capacity=0.15)
     assert run(scenario)["decisions"] == run(shop.without_edges(scenario))["decisions"]
