@@ -436,7 +436,7 @@ object_text(key) := concat("", [kind, namespace, parts[3]]) if {
 	namespace := object.get({input.namespace: ""}, parts[1], concat("", [parts[1], "/"]))
 }
 
-time_text := sprintf("%v s, due to %s,", [short(input.capacity.call_time_s), object_text(input.capacity.waits_for)]) if input.capacity.waits_for
+time_text := sprintf("%v s, with %s in trouble,", [short(input.capacity.call_time_s), object_text(input.capacity.waits_for)]) if input.capacity.waits_for
 
 else := sprintf("%v s", [short(input.capacity.call_time_s)])
 

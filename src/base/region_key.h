@@ -42,6 +42,13 @@ region_key_scope(struct str key)
 	return space.len == 0 ? region : str_from(key.p, region.len + 1 + space.len);
 }
 
+/* Returns NAME of REGION/NAMESPACE/KIND/NAME. */
+static inline struct str
+region_key_object_name(struct str key)
+{
+	return region_key_name(region_key_name(region_key_name(key)));
+}
+
 /* Returns true for REGION/NAMESPACE/circuit/NAME, and false for the key of a target. */
 static inline bool
 region_key_is_circuit(struct str key)

@@ -70,12 +70,6 @@ find_row(const struct grouping *g, struct str key)
 	return row;
 }
 
-static struct str
-object_name(struct str key)
-{
-	return region_key_name(region_key_name(region_key_name(key)));
-}
-
 static bool
 is_same_namespace(struct str a, struct str b)
 {
@@ -195,9 +189,9 @@ static struct service
 find_service(const struct grouping *g, struct str viewer, struct str key)
 {
 	struct str stated = wire_str_or(wire_get(find_row(g, key), "spec"), "service",
-	    object_name(key));
+	    region_key_object_name(key));
 	const struct str names[] = { stated,
-		region_key_is_circuit(key) ? stated : object_name(key) };
+		region_key_is_circuit(key) ? stated : region_key_object_name(key) };
 	struct service service;
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
@@ -259,7 +253,8 @@ find_outages(struct grouping *g)
 		wait->outage = get_outage(g,
 		    is_same_namespace(last->caller, last->callee) ? last->callee : last->caller,
 		    last->callee, last->began_s);
-		avec_push(g->scan->arena, &wait->outage->callers, object_name(wait->caller));
+		avec_push(g->scan->arena, &wait->outage->callers,
+		    region_key_object_name(wait->caller));
 		service_put(&g->by_caller, find_service(g, wait->caller, wait->caller),
 		    wait->outage);
 	}
@@ -382,7 +377,7 @@ add_problem(struct health_scan *scan, struct outage *outage)
 		.label = is_local ? NULL : OUTAGE_CALLER_LABEL,
 		.since_s = outage->since_s,
 		.summary = arena_printf(arena, STR_FMT " is in trouble%s",
-		    STR_ARG(is_local ? object_name(outage->cause) : outage->cause),
+		    STR_ARG(is_local ? region_key_object_name(outage->cause) : outage->cause),
 		    n == 0 ?
 			"" :
 			arena_printf(arena, ", which affects %zu caller%s", n, n == 1 ? "" : "s")),

@@ -39,19 +39,6 @@ call_graph_builder_new(void)
 	return builder;
 }
 
-static struct str
-copy_str(struct arena *arena, struct str text)
-{
-	return str_from(arena_strndup(arena, text.p, text.len), text.len);
-}
-
-/* Returns NAME of REGION/NAMESPACE/KIND/NAME. */
-static struct str
-object_name(struct str key)
-{
-	return region_key_name(region_key_name(region_key_name(key)));
-}
-
 static char *
 service_key(struct arena *arena, struct str key, struct str service)
 {
@@ -80,13 +67,14 @@ add_target(struct call_graph_builder *builder, struct value row)
 	struct row_target stored;
 
 	row_target_read(row, &stored);
-	target->key = copy_str(arena, stored.key);
+	target->key = str_copy(arena, stored.key);
 	target->metric_key = tick_metric_key(arena, target->key, stored.spec.service);
 	target->depends_on = value_copy(arena, stored.spec.depends_on);
 	target->caller_namespaces = value_copy(arena, stored.spec.caller_namespaces);
 	IGNORE_RESULT(map_put(&builder->targets, target->key, target));
-	index_service(builder, target, object_name(target->key));
-	if (stored.spec.service.len != 0 && !str_eq(stored.spec.service, object_name(target->key)))
+	index_service(builder, target, region_key_object_name(target->key));
+	if (stored.spec.service.len != 0 &&
+	    !str_eq(stored.spec.service, region_key_object_name(target->key)))
 		index_service(builder, target, stored.spec.service);
 }
 
@@ -97,8 +85,9 @@ add_circuit(struct call_graph_builder *builder, struct value row)
 	struct str service;
 
 	row_circuit_read(row, &stored);
-	service = stored.spec.service.len != 0 ? stored.spec.service : object_name(stored.key);
-	IGNORE_RESULT(map_put(&builder->circuits, copy_str(builder->arena, stored.key),
+	service = stored.spec.service.len != 0 ? stored.spec.service :
+						 region_key_object_name(stored.key);
+	IGNORE_RESULT(map_put(&builder->circuits, str_copy(builder->arena, stored.key),
 	    service_key(builder->arena, stored.key, service)));
 }
 
@@ -115,8 +104,8 @@ get_node(struct call_graph *graph, struct candidate *target)
 {
 	if (target->node == NULL) {
 		target->node = arena_zalloc(graph->arena, sizeof(*target->node));
-		target->node->key = copy_str(graph->arena, target->key);
-		target->node->metric_key = copy_str(graph->arena, target->metric_key);
+		target->node->key = str_copy(graph->arena, target->key);
+		target->node->metric_key = str_copy(graph->arena, target->metric_key);
 		IGNORE_RESULT(map_put(&graph->by_key, target->node->key, target->node));
 		avec_push(graph->arena, &graph->nodes, target->node);
 	}
@@ -175,7 +164,7 @@ add_edge(struct call_graph *graph, struct call_graph_builder *builder, struct ca
 		edge.callee = get_node(graph, callee);
 		edge.state = CALL_EDGE_ACTIVE;
 	}
-	edge.callee_key = edge.callee != NULL ? edge.callee->key : copy_str(graph->arena, key);
+	edge.callee_key = edge.callee != NULL ? edge.callee->key : str_copy(graph->arena, key);
 	avec_push(graph->arena, &caller->edges, edge);
 	IGNORE_RESULT(map_put(&builder->n_edges, scope, (void *)(n_edges + 1)));
 }

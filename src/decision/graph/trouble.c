@@ -22,7 +22,7 @@
 #include "decision/graph/internal.h"
 
 enum {
-	/* A tick to notice the trouble, one for the replicas to start, and two for a second step. */
+	/* A tick to notice the trouble, one to start replicas, and two for a second step. */
 	PATIENCE_S = 40,
 	NORMAL_STEPS = 12, /* Two minutes, like the time of a call (capacity/capacity.c). */
 	NEW_NORMAL_S = 60, /* A target that has no symptom for this long has merely changed. */
