@@ -367,5 +367,5 @@ TEST(only_an_edge_over_the_limit_is_a_problem)
 	tiers[CATALOG].edge = CALL_EDGE_UNRESOLVED;
 	tiers[LEDGER].edge = CALL_EDGE_OVER_LIMIT;
 	assert_string_equal(after(1), "quota_reached:" BANK "ledger");
-	assert_true(report_has("more than 64 callees"));
+	assert_true(report_has("in a namespace with more than 5000 edges"));
 }
