@@ -6,7 +6,7 @@
 #   neither       the current size, until an overload has measured a replica's limit
 #
 # Between ticks, calls that arrive faster than the ready replicas can serve them get the
-# same formula at once.
+# same formula at once. Replicas that are out of CPU, because of their traffic, double.
 #
 # A symptom, such as a missed SLO, also gets a step, unless the spec has nothing but goals.
 #
@@ -50,6 +50,8 @@ recommendations["activation"] := 0 if inactive
 recommendations["concurrency"] := for_total(with_headroom(calls_in_service) / (utilization * limit)) if self_tuning
 
 recommendations["surge"] := round_up(with_headroom(arrival_rate) / planned_rate) if has_surge
+
+recommendations["cpu_surge"] := max(cpu_surge_sizes) if input.cpu_surge
 
 recommendations["unknown_limit"] := without_statement if {
 	lacks_statement
@@ -363,6 +365,22 @@ has_surge if {
 	not within_tolerance(arrival_rate / (serving * planned_rate))
 }
 
+# Replicas that are out of CPU cannot show how much they lack, so they double. With spare CPU
+# above their request, they may show that they need even more. A goal can be above the request,
+# so the CPU in use must exceed it.
+cpu_surge_sizes contains max([2 * surge.ready_replicas, round_up(ratio * surge.ready_replicas)]) if {
+	surge := input.cpu_surge
+	some name, entry in entries
+	entry.resource == "cpu"
+	ratio := with_headroom(surge[name]) / cpu_goal(entry)
+	ratio > 1
+	not within_tolerance(ratio)
+}
+
+cpu_goal(entry) := entry.average if entry.average
+
+else := entry.utilization / 100
+
 # Failed calls come back as retries, and input.capacity.rate leaves them out. A plain goal
 # gets no steps, so its failed calls must count while only more replicas can end them.
 may_have_enough if input.capacity.has_free_workers
@@ -446,6 +464,11 @@ else := sprintf("%v calls/s arrive", [short(arrival_rate)]) if arrival_rate == i
 
 else := sprintf("%v calls/s arrive with the work of %v", [short(input.arrivals.rate), short(arrival_rate)])
 
+cpu_surge_text := sprintf("%v of %v ready replicas are at %v%% CPU with %v times their usual traffic", [
+	input.cpu_surge.full_replicas, input.cpu_surge.ready_replicas,
+	round(100 * input.cpu_surge.cpu_avg), round(10 * input.cpu_surge.traffic_factor) / 10,
+])
+
 reasons contains sprintf("%s x %v s / (%v%% of %s) = %v replicas", [rate_text, short(input.capacity.call_time_s), percent(utilization), limit_text, short(needed)]) if {
 	recommendations.concurrency > 0
 	not has_surge
@@ -456,6 +479,8 @@ reasons contains sprintf("%s and the ready replicas can serve %v; at %v calls/s 
 	has_surge
 	needed := arrival_rate / planned_rate
 }
+
+reasons contains cpu_surge_text if recommendations.cpu_surge
 
 reasons contains "the target receives no calls" if {
 	call_rate == 0
@@ -537,6 +562,8 @@ else := sprintf(" with the %v%% of calls that are rejected", [percent(rejected)]
 else := ""
 
 cause := sprintf("%s and the ready replicas can serve %v, so the load needs %s", [arrival_text, short(ready_capacity), size_text]) if "surge" in winners
+
+else := sprintf("%s, so the next step is %s", [cpu_surge_text, size_text]) if "cpu_surge" in winners
 
 else := sprintf("the load needs %s (%s x %s at %v%% of %s)", [size_text, rate_text, time_text, percent(utilization), limit_text]) if {
 	"concurrency" in winners

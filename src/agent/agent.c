@@ -133,6 +133,18 @@ on_state_changed(void *data)
 }
 
 static void
+on_pod_cpu(void *data, struct value nodes)
+{
+	struct agent *agent = data;
+	struct arena *arena = arena_new();
+
+	polled_metrics_add_pod_cpu(agent->polled_metrics, nodes);
+	agent_sync_report_cpu_loads(agent->sync,
+	    polled_metrics_collect_cpu_loads(agent->polled_metrics, arena));
+	arena_free(arena);
+}
+
+static void
 on_poll(void *data)
 {
 	struct agent *agent = data;
@@ -149,6 +161,8 @@ on_poll(void *data)
 	agent_sync_report(agent->sync, false);
 	agent_sync_report_samples(agent->sync,
 	    polled_metrics_collect(agent->polled_metrics, arena));
+	agent_sync_report_cpu_loads(agent->sync,
+	    polled_metrics_collect_cpu_loads(agent->polled_metrics, arena));
 	arena_free(arena);
 	local_breaker_tick(agent->breakers, clock_wall_ns());
 	agent_state_checkpoint(agent->state);
@@ -257,6 +271,7 @@ agent_open(struct agent *agent, const struct agent_config *config, struct diag *
 	agent->envoy = envoy_new(runtime, agent->state, agent->breakers, agent->ingest, agent->api);
 	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers, agent->actuator,
 	    on_state_changed, agent);
+	agent_sync_on_pod_cpu(agent->sync, on_pod_cpu);
 	agent->operator= operator_new(runtime, agent->state, agent->kubernetes,
 	    agent->polled_metrics, agent->actuator, agent->sync);
 	e = agent_listeners_open(runtime, agent->state, agent->breakers, agent->ingest, agent->api,

@@ -134,6 +134,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/plugin/plugin.h \
 	src/agent/plugin/process.c \
 	src/agent/plugin/process.h \
+	src/agent/polled_metrics/cpu_load.c \
 	src/agent/polled_metrics/internal.h \
 	src/agent/polled_metrics/metrics_api.c \
 	src/agent/polled_metrics/plugin_source.c \

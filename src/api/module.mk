@@ -99,6 +99,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/scaling_spec.h \
 	src/api/wire/backup_format.c \
 	src/api/wire/change_digest.c \
+	src/api/wire/cpu_load.h \
 	src/api/wire/field.c \
 	src/api/wire/nested_map.def \
 	src/api/wire/message.def \

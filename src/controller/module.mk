@@ -20,6 +20,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/node_enrollment.c \
 	src/controller/agents/node_enrollment.h \
 	src/controller/agents/peer.c \
+	src/controller/agents/pod_cpu.c \
 	src/controller/agents/publisher.c \
 	src/controller/agents/registry.c \
 	src/controller/agents/registry.h \

@@ -105,6 +105,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/guards/guard_chain.c \
 	src/decision/guards/guards.h \
 	src/decision/guards/settle.c \
+	src/decision/guards/surge_pause.c \
+	src/decision/guards/surge_pause.h \
 	src/decision/guards/timing_guards.c \
 	src/decision/limits/bounds.c \
 	src/decision/limits/group_budget.c \
@@ -115,6 +117,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/limits/rule_limits.c \
 	src/decision/limits/scale_in_freeze.c \
 	src/decision/memory/state_codec.c \
+	src/decision/need/cpu_surge.c \
 	src/decision/need/hpa_emulation.c \
 	src/decision/need/hpa_formula.c \
 	src/decision/need/hpa_formula.h \

@@ -26,6 +26,7 @@
 #include "decision/capacity/trial.h"
 #include "decision/decision_evidence.h"
 #include "decision/guards/burst.h"
+#include "decision/guards/surge_pause.h"
 #include "decision/settings/settings.h"
 #include "metrics/window/window.h"
 
@@ -99,7 +100,8 @@ struct scale_input {
 	uint32_t requested, existing; /* As the actuator reported them. */
 	bool woken; /* A request has arrived that the metrics do not show yet. */
 	bool is_surge; /* The metrics are those of two seconds between ticks. */
-	struct burst_rates arrivals;
+	bool may_be_false_alarm; /* That surge is one of CPU or of a gauge, and not of the calls. */
+	struct burst_rates arrivals, cpu;
 	bool has_metric_source; /* The spec names a source of metrics. */
 	bool has_default_need; /* Neither a desired_replicas nor a `needs` rule has a result. */
 	bool lacks_inverse_metric; /* Not even cpu_avg is inverse to the size. */
@@ -238,6 +240,7 @@ struct scale_memory {
 	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */
 	struct trial trial;
 	struct burst burst;
+	struct surge_pause pause;
 	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
 	int64_t idle_ns; /* With scale_to_zero_delay, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */

@@ -2,6 +2,7 @@
  * stated otherwise, a function that takes it allocates its results in the object's arena. */
 #pragma once
 
+#include "api/wire/cpu_load.h"
 #include "api/wire/sample.h"
 #include "decision/policy/internal.h"
 #include "decision/target/target.h"
@@ -72,6 +73,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct graph_input graph;
 	struct str open_circuit; /* The key of a circuit that explains failed calls, or "". */
 	bool has_gauge_surge; /* The windows have a gauge at its level of the last two seconds. */
+	struct wire_cpu_load cpu_load; /* Its `ready` is 0 unless it describes the last seconds. */
 	struct value queried; /* Query results and samples by name, or undefined. */
 	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
 	VEC(struct target_sample) samples;

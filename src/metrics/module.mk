@@ -57,6 +57,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/bucket_ring.h \
 	src/metrics/window/call_gaps.c \
 	src/metrics/window/call_outcomes.c \
+	src/metrics/window/cpu_meter.c \
+	src/metrics/window/cpu_meter.h \
 	src/metrics/window/freshness.c \
 	src/metrics/window/gauge.c \
 	src/metrics/window/hist.c \

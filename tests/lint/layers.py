@@ -111,6 +111,7 @@ PUBLIC_HEADERS = {
     "metrics": [
         "metrics/window/window.h",
         "metrics/window/metric_buckets.h",
+        "metrics/window/cpu_meter.h",
         "metrics/collect/collect.h",
         "metrics/collect/mapping_match.h",
         "metrics/collect/config_keys.h",

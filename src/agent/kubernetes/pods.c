@@ -149,9 +149,9 @@ label_set_free(struct pod_cache *cache, struct label_set *set)
 static const char *const pod_fields[] = { "metadata.labels", "metadata.deletionTimestamp",
 	"spec.containers.name", "spec.containers.resources.requests", "spec.initContainers.name",
 	"spec.initContainers.resources.requests", "spec.initContainers.restartPolicy",
-	"spec.resources.requests", "spec.overhead", "spec.hostNetwork", "status.phase",
-	"status.podIP", "status.startTime", "status.conditions.type", "status.conditions.status",
-	"status.conditions.reason", "status.conditions.message",
+	"spec.resources.requests", "spec.overhead", "spec.hostNetwork", "spec.nodeName",
+	"status.phase", "status.podIP", "status.startTime", "status.conditions.type",
+	"status.conditions.status", "status.conditions.reason", "status.conditions.message",
 	"status.conditions.lastTransitionTime", ("metadata.annotations." POD_COST_ANNOTATION),
 	("metadata.annotations." POD_MARK_ANNOTATION), NULL };
 
@@ -252,6 +252,7 @@ spec_parse(struct pod_builder *builder, struct value spec)
 			container_parse(builder, inits.items[i]);
 	for (unsigned i = 0; i < POD_RESOURCES; i++)
 		builder->pod.requests[i] = pod_request(builder, spec, i);
+	builder->pod.node = builder_text(builder, k8s_string(spec, "nodeName"));
 	builder->pod.host_network = k8s_field(spec, "hostNetwork").tag == VALUE_TRUE;
 }
 
@@ -330,7 +331,7 @@ builder_finish(const struct pod_builder *builder, const char **key)
 	struct pod_container *containers = (void *)(cached + 1);
 	char *at = (void *)(containers + builder->containers.n);
 	struct pod *pod = &cached->pod;
-	const char **texts[] = { key, &pod->name, &pod->uid, &pod->ip, &pod->version,
+	const char **texts[] = { key, &pod->name, &pod->uid, &pod->ip, &pod->node, &pod->version,
 		&pod->unschedulable };
 
 	*pod = builder->pod;

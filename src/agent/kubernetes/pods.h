@@ -34,7 +34,7 @@ struct pod_container {
 
 /* Strings are empty, never NULL, if the pod lacks the field. */
 struct pod {
-	const char *name, *uid, *ip;
+	const char *name, *uid, *ip, *node;
 	const char *version; /* its resourceVersion */
 	const char *unschedulable; /* the scheduler's message */
 	enum pod_phase phase;

@@ -10,6 +10,7 @@
 #include "api/row/metric_entry.h"
 #include "base/fair_queue.h"
 #include "kubernetes/client/client.h"
+#include "metrics/window/cpu_meter.h"
 
 enum { POLL_TIMEOUT_MS = 10000 };
 
@@ -65,6 +66,8 @@ struct polled_target {
 	TAILQ_ENTRY(polled_target) unsent_link;
 	bool unsent;
 	bool has_workload; /* Kubernetes runs it. */
+	bool has_cpu_goal; /* Its spec has a goal for the CPU of whole replicas. */
+	int64_t cpu_followed_until_ns; /* Monotonic. Until then, its load is reported. */
 	uint64_t spec_hash;
 	size_t n_sources;
 	struct source sources[];
@@ -91,6 +94,8 @@ struct polled_metrics {
 	bool synced; /* `targets` reflects the state cache. */
 	TAILQ_HEAD(, polled_target) unsent;
 	struct poll_queue queues[METRIC_FROM__COUNT];
+	struct arena *cpu_arena; /* It holds `cpu_loads`. */
+	VEC(struct value_pair) cpu_loads; /* Those that are not sent yet. */
 };
 
 /* Scheduling and results (polled_metrics.c) */
@@ -125,6 +130,13 @@ struct plugin_batcher *plugin_poll_batcher(const struct source *source);
 
 /* Stores the result of a request for the source `owner`. */
 void plugin_poll_on_result(void *owner, const struct plugin_response *result);
+
+/* Surges of CPU (cpu_load.c) */
+
+/* Takes the `n` followed replicas among a target's `n_ready` ready ones, as for
+ * cpu_load_from_replicas(). Queues the target's load if the controllers need it. */
+void polled_target_set_cpu(struct polled_target *target, const struct replica_cpu *replicas,
+    size_t n, size_t n_ready);
 
 /* Scraping (pod_scraper.c) */
 

@@ -276,6 +276,7 @@ target_add(struct polled_metrics *metrics, struct str key, const struct row_targ
 	map_put(&metrics->targets, str_from_c(target->key), target);
 	for (uint32_t i = 0; i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
+		target->has_cpu_goal |= metric_entry_is_cpu_goal(&entry);
 		if (target->has_workload ? metric_is_sampled(entry.from) :
 					   is_polled_from_plugin(row, &entry))
 			source_add(target, arena, &entry, true);
@@ -410,6 +411,7 @@ polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *stat
 		    plugin_poll_on_result),
 		.cpu_batcher = plugin_batcher_new(runtime, "cpu", "resources",
 		    plugin_poll_on_result),
+		.cpu_arena = arena_new(),
 		.http = kubernetes == NULL ? NULL : http_client_new(runtime->loop),
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
 	TAILQ_INIT(&metrics->unsent);
@@ -437,6 +439,7 @@ polled_metrics_free(struct polled_metrics *metrics)
 	map_fini(&metrics->namespaces);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
 		fair_queue_fini(&metrics->queues[from].turns);
+	arena_free(metrics->cpu_arena);
 	http_client_free(metrics->http);
 	net_timer_free(metrics->timer);
 	mem_free(metrics);

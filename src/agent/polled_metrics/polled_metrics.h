@@ -31,3 +31,10 @@ const char *polled_metrics_error(const struct polled_metrics *metrics, struct st
 /* Returns the samples of the targets that have new ones, as {key: {name: sample}} in
  * `arena`, or undefined. What exceeds the size of one report waits for the next call. */
 struct value polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena);
+
+/* Takes the `pod_cpu` of the node agents, by their IDs, from the response to a lease request. */
+void polled_metrics_add_pod_cpu(struct polled_metrics *metrics, struct value nodes);
+
+/* Returns the new loads of the targets that have or had a surge of CPU, as {key: load} in `arena`,
+ * or undefined. */
+struct value polled_metrics_collect_cpu_loads(struct polled_metrics *metrics, struct arena *arena);

@@ -14,6 +14,7 @@ struct agent_sync {
 	struct breakers *breakers;
 	struct actuator *actuator;
 	agent_sync_fn *on_change;
+	agent_pod_cpu_fn *on_pod_cpu; /* May be NULL. */
 	void *on_change_arg;
 
 	struct subscription *subscription;

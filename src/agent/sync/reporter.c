@@ -214,7 +214,11 @@ enqueue(struct agent_sync *sync, struct wire_report_values report, bool optional
 static void
 send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 {
-	enqueue(sync, *extra, value_defined(extra->status));
+	/* These are of no use once they have waited. */
+	bool is_optional = value_defined(extra->status) || value_defined(extra->cpu_loads) ||
+	    value_defined(extra->pod_cpu);
+
+	enqueue(sync, *extra, is_optional);
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
 }
@@ -230,6 +234,20 @@ agent_sync_report_samples(struct agent_sync *sync, struct value samples)
 {
 	if (value_defined(samples))
 		send_extra(sync, &(struct wire_report_values){ .samples = samples });
+}
+
+void
+agent_sync_report_cpu_loads(struct agent_sync *sync, struct value loads)
+{
+	if (value_defined(loads))
+		send_extra(sync, &(struct wire_report_values){ .cpu_loads = loads });
+}
+
+void
+agent_sync_report_pod_cpu(struct agent_sync *sync, struct value pods)
+{
+	if (value_defined(pods))
+		send_extra(sync, &(struct wire_report_values){ .pod_cpu = pods });
 }
 
 /* Returns true if a controller keeps accepting reports too slowly. An unreachable one is

@@ -238,6 +238,8 @@ on_leased(struct subscription *sub, struct str bytes)
 		handle_id_lease(sub, decoded.held_by_duplicate, decoded.holder_is_stale);
 		connectivity_set_active(sub->sync->connectivity, decoded.active);
 	}
+	if (decoded.pod_cpu.tag == VALUE_OBJECT && sub->sync->on_pod_cpu != NULL)
+		sub->sync->on_pod_cpu(sub->sync->on_change_arg, decoded.pod_cpu);
 	if (str_eq_c(decoded.code, "OK") && decoded.leases.len != 0) {
 		sub->confirmation = decoded;
 		sub->confirmation_arena = arena;
@@ -292,6 +294,7 @@ send_lease_request(struct subscription *sub, bool only_new,
 		.active = connectivity_is_active(sync->connectivity) ? value_bool(true) :
 								       VALUE_UNDEF,
 		.exclusive = value_bool(connectivity_owns_id(sync->connectivity)),
+		.kubernetes = sync->runtime->config->kubernetes ? value_bool(true) : VALUE_UNDEF,
 		.stopping = sub->stopping ? value_bool(true) : VALUE_UNDEF),
 	    on_response);
 	arena_free(arena);

@@ -28,6 +28,12 @@ agent_sync_open(const struct agent_runtime *runtime, struct agent_state *state,
 }
 
 void
+agent_sync_on_pod_cpu(struct agent_sync *sync, agent_pod_cpu_fn *fn)
+{
+	sync->on_pod_cpu = fn;
+}
+
+void
 agent_sync_close(struct agent_sync *sync)
 {
 	if (sync == NULL)

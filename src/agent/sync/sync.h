@@ -43,6 +43,19 @@ void agent_sync_report(struct agent_sync *sync, bool last);
  * agent_sync_report(), since controllers take samples only for observed targets. */
 void agent_sync_report_samples(struct agent_sync *sync, struct value samples);
 
+/* Sends the result of polled_metrics_collect_cpu_loads(), unless it is undefined. */
+void agent_sync_report_cpu_loads(struct agent_sync *sync, struct value loads);
+
+/* Sends the `pod_cpu` of a node agent, unless it is undefined. */
+void agent_sync_report_pod_cpu(struct agent_sync *sync, struct value pods);
+
+/* Receives the `pod_cpu` of the node agents, which is valid during the call. */
+typedef void agent_pod_cpu_fn(void *arg, struct value nodes);
+
+/* Registers the one callback for the responses to lease requests that have `pod_cpu`. Its argument
+ * is that of `on_change`. */
+void agent_sync_on_pod_cpu(struct agent_sync *sync, agent_pod_cpu_fn *fn);
+
 /* Returns true while a connected controller has yet to acknowledge a report. */
 bool agent_sync_is_reporting(const struct agent_sync *sync);
 

@@ -59,6 +59,13 @@ metric_entry_goal(const struct metric_entry *entry)
 }
 
 bool
+metric_entry_is_cpu_goal(const struct metric_entry *entry)
+{
+	return str_eq_c(entry->resource, "cpu") && entry->container.len == 0 &&
+	    metric_entry_has_target(entry);
+}
+
+bool
 metric_entry_only_counts_calls(const struct metric_entry *entry)
 {
 	return entry->from == METRIC_FROM_SCRAPE && str_eq_c(entry->name, "request_rate") &&

@@ -262,6 +262,8 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer, struct
 	record_limits(server, report.region, msg.limits);
 	wake_targets(server, peer, &report, msg.wake);
 	windows_set_samples(server->windows, agent, msg.samples, time_ns);
+	windows_set_cpu_loads(server->windows, agent, msg.cpu_loads, time_ns);
+	pod_cpu_update(server->registry, &msg, time_ns);
 	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye && !value_defined(msg.observed) &&
 	    !value_defined(msg.hooks) && !value_defined(msg.local_breakers))

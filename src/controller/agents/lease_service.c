@@ -234,8 +234,11 @@ confirm_all(struct request *request, const struct lessee *lessee, struct value l
 
 /* Confirms the claims on the condition that the agent applies the region's current revision. */
 static void
-respond_with_leases(struct request *request, const struct lessee *lessee, struct value claims)
+respond_with_leases(struct request *request, const struct lessee *lessee,
+    const struct wire_lease *msg)
 {
+	const struct lease_service *leases = request->service;
+	struct value claims = msg->leases, pod_cpu = VALUE_UNDEF;
 	struct state_view *view = request_view(request);
 	struct diag diag = { 0 };
 	uint64_t revision = 0;
@@ -250,10 +253,13 @@ respond_with_leases(struct request *request, const struct lessee *lessee, struct
 		request_fail_diag(request, &diag);
 		return;
 	}
+	if (msg->kubernetes && claims.len != 0)
+		pod_cpu = pod_cpu_get(leases->registry, request->arena, request->routing.region,
+		    clock_wall_ns());
 	request_done(request,
 	    wire_object(request->arena,
 		WIRE_FIELDS(leased, .leases = confirm_all(request, lessee, claims),
-		    .revision = wire_u64(request->arena, revision),
+		    .pod_cpu = pod_cpu, .revision = wire_u64(request->arena, revision),
 		    .active = lessee->active ? value_bool(true) : VALUE_UNDEF)),
 	    0);
 }
@@ -353,7 +359,7 @@ on_read_index_applied(void *data)
 	if (msg.stopping)
 		release_all(request, lessee, msg.leases);
 	else
-		respond_with_leases(request, lessee, msg.leases);
+		respond_with_leases(request, lessee, &msg);
 }
 
 static void

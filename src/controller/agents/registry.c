@@ -19,6 +19,7 @@ agent_registry_expire(struct agent_registry *registry, int64_t now_ns)
 	actuation_status_expire(registry, now_ns);
 	local_breakers_expire(registry, now_ns);
 	agent_conflicts_expire(registry, now_ns);
+	pod_cpu_expire(registry, now_ns);
 }
 
 void
@@ -29,5 +30,6 @@ agent_registry_free(struct agent_registry *registry)
 	map_fini(&registry->actuations);
 	map_fini(&registry->breakers);
 	map_fini(&registry->conflicts);
+	map_fini(&registry->pod_cpu);
 	mem_free(registry);
 }

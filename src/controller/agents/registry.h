@@ -145,6 +145,15 @@ void local_breakers_update(struct agent_registry *registry, const struct wire_re
 struct value local_breakers_get(const struct agent_registry *registry, struct arena *arena,
     struct str key);
 
+/* Replaces the pods of a node agent, if its report has `pod_cpu`. That was current at `wall_ns`. */
+void pod_cpu_update(struct agent_registry *registry, const struct wire_report *report,
+    int64_t wall_ns);
+
+/* Returns the current `pod_cpu` of the region's node agents by their IDs, in `arena`, or undefined
+ * if there is none. */
+struct value pod_cpu_get(const struct agent_registry *registry, struct arena *arena,
+    struct str region, int64_t wall_ns);
+
 /* The text of the conflict of an agent that this controller refuses. */
 #define AGENT_CONFLICT_REVOKED "It was revoked or deleted, but keeps connecting."
 

@@ -11,6 +11,8 @@ struct agent_registry {
 	struct map actuations; /* by target key */
 	struct map breakers; /* by agent key */
 	struct map conflicts; /* by agent key */
+	struct map pod_cpu; /* by agent key */
+	size_t pod_cpu_bytes;
 	size_t json_bytes; /* held by `actuations` and `breakers` together */
 };
 
@@ -26,6 +28,9 @@ void agent_conflicts_expire(struct agent_registry *registry, int64_t now_ns);
 
 /* Removes the breaker lists that were not reported again in time. */
 void local_breakers_expire(struct agent_registry *registry, int64_t now_ns);
+
+/* Removes the pods of the nodes that have not reported them again in time. */
+void pod_cpu_expire(struct agent_registry *registry, int64_t now_ns);
 
 /* Returns true if `key` belongs to the region of the reporting agent. */
 static inline bool

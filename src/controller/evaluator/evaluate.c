@@ -590,24 +590,27 @@ decide_with_callees(struct walk *walk, struct str key, struct arena *arena)
 	}
 }
 
-/* Evaluates the targets that use the metrics of `key`, if those confirm a surge. */
+/* Evaluates the targets that use the metrics of `key`, if those confirm a surge, and the target
+ * `key` if its CPU has one. */
 static void
 decide_surge(struct walk *walk, struct str key, struct arena *arena)
 {
 	struct evaluator *evaluator = walk->job->evaluator;
 	struct window_surge surge;
-	bool has_surge;
+	bool has_surge, has_cpu_surge;
 
 	windows_lock(evaluator->windows);
 	has_surge = window_store_surge(walk->tick.windows, key, walk->tick.tick_ns / NS_PER_S,
 	    &surge);
+	has_cpu_surge = windows_get_observed(evaluator->windows, key).cpu.load.is_surge;
 	windows_unlock(evaluator->windows);
-	if (!has_surge)
-		return;
-	decide_with_callees(walk, key, arena);
-	for (size_t i = 0; i < evaluator->services.n; i++)
+	if (has_surge)
+		decide_with_callees(walk, key, arena);
+	for (size_t i = 0; has_surge && i < evaluator->services.n; i++)
 		if (str_eq(evaluator->services.items[i].metric_key, key))
 			decide_with_callees(walk, evaluator->services.items[i].key, arena);
+	if (has_cpu_surge)
+		decide_event(walk, key, arena);
 }
 
 static void

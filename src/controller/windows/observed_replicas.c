@@ -11,6 +11,7 @@
 enum {
 	VERIFIED_TTL_S = 10, /* how long an actuator check is cached */
 	ACTUATOR_TTL_S = 35, /* how long an agent may send samples after it last reported a count */
+	SURGE_GAP_S = 60, /* a surge of CPU after this time is another one */
 };
 
 static struct observed_replicas *
@@ -101,18 +102,47 @@ observed_replicas_update(struct map *map, struct str agent, struct value list, i
 	}
 }
 
+/* Returns the target `key` if `agent` currently reports its replicas, or NULL. */
+static struct observed_replicas *
+find_reported_by(const struct map *map, struct str agent, struct value key, int64_t wall_ns)
+{
+	struct observed_replicas *observed = key.tag == VALUE_STRING ?
+	    map_get(map, value_str(key)) :
+	    NULL;
+
+	if (observed == NULL || !str_eq_c(agent, observed->agent) ||
+	    wall_ns - observed->at_ns > ACTUATOR_TTL_S * NS_PER_S)
+		return NULL;
+	return observed;
+}
+
+bool
+observed_replicas_set_cpu_load(struct map *map, struct str agent, struct value_pair load,
+    int64_t wall_ns)
+{
+	struct observed_replicas *observed = find_reported_by(map, agent, load.key, wall_ns);
+
+	if (observed == NULL)
+		return false;
+	wire_cpu_load_read(load.val, &observed->cpu.load);
+	observed->cpu.at_ns = wall_ns;
+	if (!observed->cpu.load.is_surge)
+		return false;
+	if (wall_ns - observed->cpu_surged_ns > SURGE_GAP_S * NS_PER_S)
+		observed->cpu_surge = observed->cpu;
+	observed->cpu_surged_ns = wall_ns;
+	return true;
+}
+
 void
 observed_replicas_set_samples(struct map *map, struct str agent, struct value samples,
     int64_t wall_ns)
 {
 	for (uint32_t i = 0; samples.tag == VALUE_OBJECT && i < samples.len; i++) {
-		struct value key = samples.pairs[i].key;
-		struct observed_replicas *observed = key.tag != VALUE_STRING ?
-		    NULL :
-		    map_get(map, value_str(key));
+		struct observed_replicas *observed = find_reported_by(map, agent,
+		    samples.pairs[i].key, wall_ns);
 
-		if (observed == NULL || !str_eq_c(agent, observed->agent) ||
-		    wall_ns - observed->at_ns > ACTUATOR_TTL_S * NS_PER_S)
+		if (observed == NULL)
 			continue;
 		buf_clear(&observed->samples);
 		value_to_msgpack(samples.pairs[i].val, &observed->samples);
@@ -165,6 +195,8 @@ observed_replicas_get(const struct map *map, struct str key)
 		.rolling = observed->rolling,
 		.samples = buf_str(&observed->samples),
 		.samples_ns = observed->samples_ns,
+		.cpu = observed->cpu,
+		.cpu_surge = observed->cpu_surge,
 		.at_ns = observed->at_ns,
 		.since_ns = observed->since_ns };
 }

@@ -24,6 +24,8 @@ struct observed_replicas {
 	int64_t since_ns; /* time of the last change; 0 if there was none */
 	struct buf samples; /* as in struct pipeline_observed */
 	int64_t samples_ns;
+	struct cpu_load_report cpu, cpu_surge; /* as in struct pipeline_observed */
+	int64_t cpu_surged_ns; /* time of the last report with a surge */
 	bool sampled; /* Kubernetes measures the workload */
 };
 
@@ -39,6 +41,11 @@ void observed_replicas_update(struct map *map, struct str agent, struct value li
 /* Records the `samples` of an agent's report, for the targets whose replicas that agent
  * currently reports. Ignores those of a target beyond SAMPLES_BYTES_MAX. */
 void observed_replicas_set_samples(struct map *map, struct str agent, struct value samples,
+    int64_t wall_ns);
+
+/* Records a member of the `cpu_loads` of an agent's report, if that agent currently reports the
+ * target's replicas. Returns true if it has recorded a surge. */
+bool observed_replicas_set_cpu_load(struct map *map, struct str agent, struct value_pair load,
     int64_t wall_ns);
 
 /* Removes the targets that have not been reported for OBSERVED_TTL_S. */

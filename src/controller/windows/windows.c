@@ -92,6 +92,16 @@ windows_set_samples(struct windows *windows, struct str agent, struct value samp
 	observed_replicas_set_samples(&windows->observed, agent, samples, wall_ns);
 }
 
+void
+windows_set_cpu_loads(struct windows *windows, struct str agent, struct value loads,
+    int64_t wall_ns)
+{
+	for (uint32_t i = 0; loads.tag == VALUE_OBJECT && i < loads.len; i++)
+		if (observed_replicas_set_cpu_load(&windows->observed, agent, loads.pairs[i],
+			wall_ns))
+			window_store_raise_event(windows->store, value_str(loads.pairs[i].key));
+}
+
 struct pipeline_observed
 windows_get_observed(const struct windows *windows, struct str key)
 {

@@ -49,6 +49,11 @@ void windows_update_observed(struct windows *windows, struct str agent, struct v
 void windows_set_samples(struct windows *windows, struct str agent, struct value samples,
     int64_t wall_ns);
 
+/* Records the `cpu_loads` of an agent's report, and raises an event for each surge among them.
+ * Needs the mutex. */
+void windows_set_cpu_loads(struct windows *windows, struct str agent, struct value loads,
+    int64_t wall_ns);
+
 /* Returns the forecasters, which may be accessed only with the mutex held. */
 struct forecasters *windows_forecasters(struct windows *windows);
 

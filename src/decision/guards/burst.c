@@ -35,15 +35,20 @@ enter(struct burst *b, enum burst_phase phase, int64_t now_ns)
 }
 
 void
-burst_advance(struct burst *b, const struct burst_rates *rates, uint32_t from, int64_t now_ns)
+burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct burst_rates *cpu,
+    uint32_t from, int64_t now_ns)
 {
-	bool is_high = rates->surge > 0 || rates->recent >= b->end_rate;
+	const struct burst_rates *rates = b->is_of_cpu ? cpu : arrivals;
+	bool has_surge = arrivals->surge > 0 || cpu->surge > 0;
+	bool is_high = has_surge || rates->recent >= b->end_rate;
 	bool is_low = !is_high && rates->recent >= 0;
 
 	if (b->phase != BURST_NONE &&
 	    now_ns - b->since_ns >= phases[b->phase].deadline_s * NS_PER_S)
 		enter(b, BURST_NONE, now_ns);
-	if (b->phase == BURST_NONE && rates->surge > 0) {
+	if (b->phase == BURST_NONE && has_surge) {
+		b->is_of_cpu = arrivals->surge == 0;
+		rates = b->is_of_cpu ? cpu : arrivals;
 		b->from = from;
 		b->end_rate = (uint32_t)fmin(fmax(ceil(END_FACTOR * rates->usual), 0), UINT32_MAX);
 		enter(b, BURST_HIGH, now_ns);

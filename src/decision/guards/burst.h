@@ -1,4 +1,4 @@
-/* The state machine that tells a short burst of calls from a lasting surge.
+/* The state machine that tells a short burst of calls or of CPU from a lasting surge.
  *
  * The policy orders replicas after only two seconds of a surge, so many of those orders turn out to
  * be for a burst. The stabilization window would keep their replicas for minutes. A burst of 3 s in
@@ -25,18 +25,20 @@ struct burst {
 	enum burst_phase phase;
 	int64_t since_ns; /* The start of the phase. */
 	uint32_t from; /* The size before the surge; 0 if its replicas do not go back early. */
-	uint32_t end_rate; /* The surge has ended below this many calls per second. */
+	uint32_t end_rate; /* The surge has ended below this rate. */
+	bool is_of_cpu; /* The rates are those of the CPU, and not of the arrivals. */
 };
 
-/* The arrivals of one evaluation, in calls per second. */
+/* The load of one evaluation: the arriving calls per second, or the CPU of all replicas in
+ * thousandths of a core. */
 struct burst_rates {
 	double surge, usual; /* As in struct window_surge; 0 at a tick. */
-	double recent; /* As in struct window_arrivals. */
+	double recent; /* The mean of the last ten seconds; negative if it is unknown. */
 };
 
 /* Advances the machine by one evaluation. If a surge begins, it may later return to `from`. */
-void burst_advance(struct burst *burst, const struct burst_rates *rates, uint32_t from,
-    int64_t now_ns);
+void burst_advance(struct burst *burst, const struct burst_rates *arrivals,
+    const struct burst_rates *cpu, uint32_t from, int64_t now_ns);
 
 /* Ends the early return, if one has begun: the need for more replicas has another cause. */
 void burst_note_scale_out(struct burst *burst);

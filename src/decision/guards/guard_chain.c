@@ -63,6 +63,7 @@ memory_end(struct scale_memory *m, const struct scale_input *in, const struct sc
 
 	memset(m->cause, 0, sizeof(m->cause));
 	memcpy(m->cause, d->cause, MIN(strlen(d->cause), sizeof(m->cause) - 1));
+	surge_pause_advance(&m->pause, in, &m->burst, d->desired);
 	if (d->desired == in->desired)
 		return;
 	if (direction > 0)

@@ -48,15 +48,15 @@ lower_recommendations(struct scale_memory *m, uint32_t most)
 	}
 }
 
-/* Follows a surge of calls, and returns the length of the window for a scale-in. */
+/* Follows a surge of calls or of CPU, and returns the length of the window for a scale-in. */
 static int64_t
 track_burst(const struct scale_input *in, struct scale_memory *m)
 {
 	const struct scale_settings *s = in->settings;
 
 	/* A window that the user has stated also applies to the replicas of a burst. */
-	burst_advance(&m->burst, &in->arrivals, s->has_stated_stabilization ? 0 : in->desired,
-	    in->tick_ns);
+	burst_advance(&m->burst, &in->arrivals, &in->cpu,
+	    s->has_stated_stabilization ? 0 : in->desired, in->tick_ns);
 	if (rule_acts(CONTROL_RULE_BURST_RELEASE, burst_kept_replicas(&m->burst) != UINT32_MAX))
 		lower_recommendations(m, burst_kept_replicas(&m->burst));
 	/* The metrics of a tick do not show all of a surge yet, and would undo its order. */

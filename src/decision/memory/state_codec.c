@@ -218,12 +218,12 @@ trial_read(struct value list, struct trial *t)
 	t->is_cut_short = number(&list.items[11], 1) != 0;
 }
 
-/* Encodes [phase, since, from, end_rate]. */
+/* Encodes [phase, since, from, end_rate, is_of_cpu]. */
 static void
 add_burst(struct builder *builder, const struct burst *b)
 {
 	const struct value items[] = { value_int(b->phase), value_int(b->since_ns),
-		value_int(b->from), value_int(b->end_rate) };
+		value_int(b->from), value_int(b->end_rate), value_int(b->is_of_cpu) };
 
 	if (b->phase != BURST_NONE)
 		add(builder, "burst",
@@ -234,13 +234,14 @@ add_burst(struct builder *builder, const struct burst *b)
 static void
 burst_read(struct value list, struct burst *b)
 {
-	if (list.tag != VALUE_ARRAY || list.len < 4 ||
+	if (list.tag != VALUE_ARRAY || list.len < 5 ||
 	    number(&list.items[0], BURST_ENDED) == BURST_NONE)
 		return;
 	b->phase = (enum burst_phase)number(&list.items[0], BURST_ENDED);
 	b->since_ns = number(&list.items[1], INT64_MAX);
 	b->from = (uint32_t)number(&list.items[2], SCALE_REPLICAS_MAX);
 	b->end_rate = (uint32_t)number(&list.items[3], UINT32_MAX);
+	b->is_of_cpu = number(&list.items[4], 1) != 0;
 }
 
 /* Encodes one number per built-in measure, unless all are 0. */
@@ -332,6 +333,9 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_reported(&builder, m);
 	add_u64(&builder, "scaled", (uint64_t)m->scaled_ns);
 	add_slots(&builder, m);
+	add_u64(&builder, "surge_from", m->pause.from);
+	add_u64(&builder, "surge_paused_until", (uint64_t)m->pause.until_ns);
+	add_u64(&builder, "surged", (uint64_t)m->pause.surged_ns);
 	add_trial(&builder, &m->trial);
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_watched(&builder, &m->watched);
@@ -356,6 +360,9 @@ lists_read(struct value map, struct scale_memory *m)
 	m->n_ups = events_read(get_list(map, "ups"), m->ups);
 	m->n_downs = events_read(get_list(map, "downs"), m->downs);
 	burst_read(get_list(map, "burst"), &m->burst);
+	m->pause = (struct surge_pause){ .surged_ns = get_int(map, "surged", INT64_MAX),
+		.from = (uint32_t)get_int(map, "surge_from", SCALE_REPLICAS_MAX),
+		.until_ns = get_int(map, "surge_paused_until", INT64_MAX) };
 }
 
 /* Rejects the state of a newer version. */

@@ -21,11 +21,24 @@ bool target_apply_surge(struct target_ctx *target);
 /* Returns `input` with input.arrivals, where that applies. A `rate` of 0 is left out. Call it once
  * `input` has its capacity. */
 struct value target_with_arrivals(const struct target_ctx *target, struct value input, double rate);
-/* Forgets a rise of the arrivals unless it raises the need. Call it after target_find_need(). */
+/* Forgets a rise of the arrivals or of the CPU unless it raises the need. Call it after
+ * target_find_need(). */
 void target_confirm_surge(struct target_ctx *target);
 /* Returns true if a surge has added replicas to a size that Regent controls. */
 bool target_surge_scales_out(const struct target_ctx *target,
     const struct scale_decision *decision);
+
+/* Surges of CPU (cpu_surge.c) */
+
+/* Takes the actuator's `load` of the time `at_ns`, if that is recent. Call it at every evaluation,
+ * so that the guards see the end of a burst. */
+void target_read_cpu_load(struct target_ctx *target, const struct wire_cpu_load *load,
+    int64_t at_ns);
+/* Marks the guards' input if that load is a surge. */
+void target_apply_cpu_surge(struct target_ctx *target);
+/* Returns `input` with the surge `load` as input.cpu_surge. */
+struct value target_with_cpu_surge(const struct target_ctx *target, struct value input,
+    const struct wire_cpu_load *load);
 
 /* The HPA's formula as an input of the policy (hpa_input.c) */
 

@@ -1,8 +1,8 @@
 /* Evaluates a target between two ticks, because its load has jumped.
  *
  * The policy gets the arriving calls as input.arrivals.rate, and compares them with the capacity.
- * It sees a gauge that has surged at its level of the last two seconds. Such an evaluation is
- * committed only if it adds replicas.
+ * It sees a gauge that has surged at its level of the last two seconds, and cpu_surge.c adds
+ * input.cpu_surge. Such an evaluation is committed only if it adds replicas.
  *
  * A surge needs work. Suppose that a service gets 10 calls/s of 0.4 s, and that a stranger adds 100
  * requests a second which take no time. At the time of the earlier calls, those would need eleven
@@ -12,10 +12,6 @@
 #include "decision/forecast/forecast_input.h"
 #include "decision/need/need.h"
 
-/* A gauge's burst looks like a surge, and is undone after the default stabilization of five
- * minutes. With this pause after each scale-in, repeated bursts hold extra replicas a seventh of
- * the time. */
-enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
 /* Calls with this share of the expected work count in full. The mean time of two seconds is about
  * that uncertain, and the replicas that a wrong guess adds are within the plan's reserve. */
 #define FULL_WORK_SHARE 0.8
@@ -57,15 +53,6 @@ allows_surge(const struct target_ctx *d)
 	    target_surge_obstacle(d, false) == NULL;
 }
 
-static bool
-allows_gauge_surge(const struct target_ctx *d)
-{
-	int64_t unchanged_ns = d->object.tick->tick_ns - d->memory->scaled_ns;
-
-	return target_surge_obstacle(d, true) == NULL &&
-	    (d->memory->direction >= 0 || unchanged_ns >= PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
-}
-
 /* Returns true if the window has one of the surge's gauges. */
 static bool
 raise_gauges(struct window_stats *stats, const struct window_surge *surge)
@@ -82,21 +69,32 @@ raise_gauges(struct window_stats *stats, const struct window_surge *surge)
 	return raised;
 }
 
+static bool
+has_any_surge(const struct target_ctx *d)
+{
+	return d->has_gauge_surge || d->in.arrivals.surge > 0 || d->in.cpu.surge > 0;
+}
+
 bool
 target_apply_surge(struct target_ctx *d)
 {
 	const struct object *object = &d->object;
 	struct window_surge surge;
+	bool is_paused;
 
 	if (!allows_surge(d))
 		return false;
 	IGNORE_RESULT(window_store_surge(object->tick->windows,
 	    tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
 	    &surge));
-	if (allows_gauge_surge(d)) {
+	is_paused = rule_acts(CONTROL_RULE_SURGE_PAUSE,
+	    object->tick->tick_ns < d->memory->pause.until_ns);
+	if (!is_paused && target_surge_obstacle(d, true) == NULL) {
 		IGNORE_RESULT(raise_gauges(&d->windows->short_window, &surge));
 		d->has_gauge_surge = raise_gauges(&d->windows->long_window, &surge);
 	}
+	if (!is_paused)
+		target_apply_cpu_surge(d);
 	/* The end of a burst is a dip too. The released replicas must come back at once,
 	 * and a mistake costs no more than if stabilization had kept them. */
 	if (surge.may_be_backlog && d->memory->burst.phase != BURST_ENDED)
@@ -106,7 +104,7 @@ target_apply_surge(struct target_ctx *d)
 	d->work = surge.work;
 	d->piles_up = surge.arrival_rate > 0 &&
 	    surge.work.pile_up_rate >= PILE_UP_SHARE * (surge.arrival_rate - surge.usual_rate);
-	d->in.is_surge = d->has_gauge_surge || d->in.arrivals.surge > 0;
+	d->in.is_surge = has_any_surge(d);
 	return d->in.is_surge;
 }
 
@@ -166,10 +164,12 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 
 /* Returns the need at an arrival `rate`, apart from a step against a symptom, or 0. */
 static uint32_t
-need_at(const struct target_ctx *d, double rate)
+need_at(const struct target_ctx *d, double rate, bool with_cpu)
 {
-	struct value input = target_without_step(d->object.arena, d->input);
-	struct scale_proposal need = target_need_for(d, target_with_arrivals(d, input, rate));
+	struct arena *arena = d->object.arena;
+	struct value input = target_with_arrivals(d, target_without_step(arena, d->input), rate);
+	struct scale_proposal need = target_need_for(d,
+	    with_cpu ? input : value_object_without(arena, input, value_string_c("cpu_surge")));
 
 	return need.outcome == POLICY_DEFINED ? need.replicas : 0;
 }
@@ -177,10 +177,13 @@ need_at(const struct target_ctx *d, double rate)
 void
 target_confirm_surge(struct target_ctx *d)
 {
-	double *rate = &d->in.arrivals.surge;
+	double *rate = &d->in.arrivals.surge, *cpu = &d->in.cpu.surge;
 
-	if (*rate > 0 && need_at(d, *rate) <= need_at(d, 0))
+	if (*rate > 0 && need_at(d, *rate, false) <= need_at(d, 0, false))
 		*rate = 0;
+	if (*cpu > 0 && need_at(d, *rate, true) <= need_at(d, *rate, false))
+		*cpu = 0;
+	d->in.may_be_false_alarm = d->has_gauge_surge || *cpu > 0;
 }
 
 bool
@@ -190,7 +193,7 @@ target_surge_scales_out(const struct target_ctx *d, const struct scale_decision 
 	bool is_new_size = d->adopted || d->takeover != d->before.takeover;
 
 	/* Any other reason for more replicas waits for the tick. */
-	if (!d->has_gauge_surge && d->in.arrivals.surge == 0)
+	if (!has_any_surge(d))
 		return false;
 	return !is_new_size && !d->in.observe && decision->raw > d->in.desired &&
 	    decision->desired > d->in.desired;

@@ -78,6 +78,7 @@ encode_recording(const struct tick *tick, const struct object *object,
     const struct pipeline_observed *observed, struct value signals, struct value input)
 {
 	bool target = object->target != NULL;
+	bool has_cpu = target && observed->cpu.at_ns != 0;
 
 	return ROW_WRITE(object->arena, recorded_inputs, .program = value_string_c(REGENT_VERSION),
 	    .period = value_int(tick->period_ns),
@@ -91,6 +92,9 @@ encode_recording(const struct tick *tick, const struct object *object,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
 	    .graph = target ? graph_value(object->arena, &observed->graph) : VALUE_UNDEF,
+	    .cpu_load = has_cpu ? wire_cpu_load_value(object->arena, &observed->cpu.load) :
+				  VALUE_UNDEF,
+	    .cpu_load_time = has_cpu ? value_int(observed->cpu.at_ns) : VALUE_UNDEF,
 	    .capacity = value_get(input, value_string_c("capacity")),
 	    .forecast = value_get(input, value_string_c("forecast")), .signals = signals);
 }
@@ -389,6 +393,8 @@ pipeline_replay(const struct policy *policy, struct value from, struct arena *ar
 	observed = decode_observed(recording.observed);
 	observed.woken = recording.woken;
 	observed.graph = decode_graph(recording.graph);
+	wire_cpu_load_read(recording.cpu_load, &observed.cpu.load);
+	observed.cpu.at_ns = MAX(recording.cpu_load_time, (int64_t)0);
 	if (value_defined(recording.samples))
 		value_to_msgpack(recording.samples, &samples);
 	observed.samples = buf_str(&samples);

@@ -28,6 +28,7 @@ static const struct metric_field {
 	{ { "window" }, false },
 	{ { "forecast" }, false },
 	{ { "arrivals" }, false },
+	{ { "cpu_surge" }, false },
 	{ { "capacity" }, false },
 };
 

@@ -179,6 +179,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	/* All calls on the placeholder's replicas would look like an overload. */
 	target_add_forecast(d, awaits_first_report(d) ? NULL : observed->forecaster);
 	d->input = target_with_arrivals(d, d->input, d->in.arrivals.surge);
+	if (in->cpu.surge > 0)
+		d->input = target_with_cpu_surge(d, d->input, &d->cpu_load);
 	if (unreported_is_imputed(&d->windows->long_window))
 		unreported_note_missing_agents(d);
 }
@@ -414,6 +416,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	memcpy(&previous, &memory, sizeof(previous));
 	d.graph = observed->graph;
 	target_read_windows(&d, observed);
+	target_read_cpu_load(&d, &observed->cpu.load, observed->cpu.at_ns);
 	if (tick->is_event && !target_apply_surge(&d)) {
 		object_fini(&d.object);
 		return;

@@ -4,6 +4,7 @@
  * service or name, and of the targets that depend on it. */
 #pragma once
 
+#include "api/wire/cpu_load.h"
 #include "decision/forecast/forecast.h"
 #include "decision/graph/call_graph.h"
 
@@ -18,6 +19,11 @@ struct own_size {
 struct drift_correction { /* The agent has restored a size that something else had changed. */
 	int64_t time_ns; /* By the agent's clock, so it only tells corrections apart; 0 = none. */
 	uint32_t from; /* The changed size. */
+};
+
+struct cpu_load_report {
+	struct wire_cpu_load load;
+	int64_t at_ns; /* When the actuator reported it; 0 = never. */
 };
 
 struct pipeline_observed { /* The actuator's latest report. */
@@ -42,6 +48,9 @@ struct pipeline_observed { /* The actuator's latest report. */
 	 * controller received them. They are borrowed like the forecaster. */
 	struct str samples;
 	int64_t samples_ns;
+	struct cpu_load_report cpu; /* The latest one. */
+	/* The first report of the latest surge of CPU. It affects only an explanation. */
+	struct cpu_load_report cpu_surge;
 	/* Changes whenever the actuator gains control of the workload; 0 = none. */
 	uint64_t takeover;
 	bool yielded; /* The actuator leaves the size to someone else. */

@@ -1,6 +1,7 @@
 /* Change detection for a target's gauges: the last two seconds against the mean and the peak of
  * the minute before them. The peak accounts for whatever noise and bursts the gauge usually has.
- * CPU is left out, because garbage collection looks like a surge. arrivals.c examines the calls.
+ * arrivals.c examines the calls. The CPU needs more evidence (cpu_meter.h), because garbage
+ * collection looks like a surge.
  *
  * Ingestion applies only a loose test in constant time, which selects the keys to examine. */
 #include "metrics/window/internal.h"
@@ -39,6 +40,13 @@ window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg
 {
 	store->on_event = fn;
 	store->on_event_arg = arg;
+}
+
+void
+window_store_raise_event(const struct window_store *store, struct str key)
+{
+	if (store->on_event != NULL)
+		store->on_event(store->on_event_arg, key, false);
 }
 
 static bool

@@ -560,6 +560,9 @@ typedef void window_event_fn(void *arg, struct str key, bool is_circuit);
 /* Registers the one callback that window_store_add() runs for events; NULL removes it. */
 void window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg);
 
+/* Runs that callback for a target whose surge the windows do not show. */
+void window_store_raise_event(const struct window_store *store, struct str key);
+
 /* The signs of work in the two seconds of a surge of calls. */
 struct window_work {
 	double ended_rate; /* Successful calls per second. */

@@ -1,0 +1,48 @@
+/* Recognizes a false alarm, and sets the length of the pause. surge_pause.h has an example. */
+#include "decision/guards/surge_pause.h"
+
+#include <math.h>
+
+#include "base/clock.h"
+#include "decision/scaling.h"
+
+enum {
+	PAUSE_MIN_S = 600, /* Ten times the minute in which a burst ends. */
+	/* The pause is this many times as long as the needless replicas ran, so repeated false alarms
+	 * hold them for at most a seventh of the time. */
+	PAUSE_FACTOR = 6,
+	/* A burst stays in the metrics for this long, and the stabilization follows. Replicas that
+	 * have outlasted both were needed. */
+	BURST_IN_METRICS_S = 180,
+};
+/* Of the size before the surge. The load may have grown that much by itself. */
+#define RETURN_FACTOR 1.25
+
+static void
+begin_pause(struct surge_pause *p, int64_t now_ns)
+{
+	p->until_ns = now_ns + MAX(PAUSE_MIN_S * NS_PER_S, PAUSE_FACTOR * (now_ns - p->surged_ns));
+}
+
+void
+surge_pause_advance(struct surge_pause *p, const struct scale_input *in, const struct burst *burst,
+    uint32_t desired)
+{
+	int64_t now_ns = in->tick_ns;
+	int64_t proof_s = BURST_IN_METRICS_S + in->settings->scale_down_stabilization_s;
+	bool has_cpu_fallen = burst->is_of_cpu && burst->phase == BURST_ENDED &&
+	    burst->since_ns == now_ns;
+	bool has_size_returned = desired < in->desired && desired <= ceil(RETURN_FACTOR * p->from);
+	bool is_proven = now_ns - p->surged_ns > proof_s * NS_PER_S;
+
+	if (now_ns >= p->until_ns)
+		p->until_ns = 0;
+	if (!is_proven && (has_cpu_fallen || has_size_returned))
+		begin_pause(p, now_ns);
+	if (is_proven || has_size_returned)
+		*p = (struct surge_pause){ .until_ns = p->until_ns };
+	if (p->surged_ns == 0 && in->may_be_false_alarm && desired > in->desired) {
+		p->surged_ns = now_ns;
+		p->from = in->desired;
+	}
+}

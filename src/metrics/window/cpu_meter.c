@@ -1,0 +1,303 @@
+/* The meter of one replica, and the load of a target. cpu_meter.h has an example. */
+#include "metrics/window/cpu_meter.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+enum {
+	SURGE_READINGS = 2,
+	/* A shorter period could be the idle time before a balancer finds a new replica. */
+	USUAL_MIN_S = 30,
+	/* The usual values outlast a surge for this long, so that they still serve a second doubling
+	 * after a start-up of four minutes. */
+	USUAL_AGE_MAX_S = 360,
+	INTERVAL_MAX_S = 5, /* A longer interval does not describe the last seconds. */
+	/* About one packet. If an idle replica's CPU were divided by fewer bytes, the DNS query of a
+	 * job would explain any use. */
+	USUAL_BYTES_PER_S_MIN = 100,
+};
+/* The scheduler grants a quota every 100 ms, so a shorter interval has an error of over a fifth. */
+#define INTERVAL_MIN_S 0.5
+#define FULL_SHARE 0.9 /* Of the request. Two seconds at the limit measure at least 95%. */
+#define EXPLAINED_SHARE 0.9 /* Of the CPU in use. Overload itself costs some. */
+#define RISE_FACTOR 1.25 /* Of the usual traffic. A smaller rise would count as ended at once. */
+#define FULL_REPLICAS_SHARE 0.75 /* With fewer, the load is uneven rather than too high. */
+#define AMOUNT_MAX 1e15 /* Of an encoded number. */
+
+/* Quantiles */
+
+static int
+compare_doubles(const void *a, const void *b)
+{
+	double x = *(const double *)a, y = *(const double *)b;
+
+	return (x > y) - (x < y);
+}
+
+/* Sorts the `n` values, of which there must be one, and returns the one at the rank `share`. */
+static double
+quantile(double *values, size_t n, double share)
+{
+	qsort(values, n, sizeof(*values), compare_doubles);
+	return values[(size_t)(share * (double)(n - 1))];
+}
+
+/* One replica */
+
+static bool
+is_full(double cores, double request)
+{
+	return cores >= FULL_SHARE * request;
+}
+
+static bool
+has_usual_load(const struct replica_cpu *r)
+{
+	return r->usual_age_s > 0;
+}
+
+static double
+traffic_factor(const struct replica_cpu *r)
+{
+	return r->bytes_per_s / fmax(r->usual_bytes_per_s, USUAL_BYTES_PER_S_MIN);
+}
+
+static bool
+has_traffic_risen(const struct replica_cpu *r)
+{
+	return traffic_factor(r) >= RISE_FACTOR && r->bytes_per_s > r->noise_bytes_per_s;
+}
+
+static double
+mean_cores(const struct cpu_interval *intervals, unsigned n)
+{
+	double used_s = 0, length_s = 0;
+
+	for (unsigned i = 0; i < n; i++) {
+		used_s += (double)intervals[i].cores * intervals[i].length_s;
+		length_s += intervals[i].length_s;
+	}
+	return n == 0 ? 0 : used_s / length_s;
+}
+
+static double
+usual_age_s(const struct cpu_meter *m)
+{
+	return m->last.time_s - (m->n_usual == 0 ? m->first_s : m->usual[m->n_usual - 1].start_s);
+}
+
+/* The usual values are medians, so that a job or a download within the minute does not count. */
+static void
+read_usual_load(const struct cpu_meter *m, struct replica_cpu *r)
+{
+	double cores[CPU_USUAL_READINGS], bytes[CPU_USUAL_READINGS], length_s = 0;
+
+	for (unsigned i = 0; i < m->n_usual; i++) {
+		cores[i] = m->usual[i].cores;
+		bytes[i] = m->usual[i].bytes_per_s;
+		length_s += m->usual[i].length_s;
+	}
+	if (length_s < USUAL_MIN_S)
+		return;
+	r->usual_cores = quantile(cores, m->n_usual, 0.5);
+	r->usual_bytes_per_s = quantile(bytes, m->n_usual, 0.5);
+	/* Twice the distance to the 90th percentile is 2.6 standard deviations. A few calls per
+	 * second exceed that in two consecutive seconds less than once an hour. */
+	r->noise_bytes_per_s = 2 * quantile(bytes, m->n_usual, 0.9) - r->usual_bytes_per_s;
+	r->usual_age_s = usual_age_s(m);
+}
+
+struct replica_cpu
+cpu_meter_read(const struct cpu_meter *m)
+{
+	struct replica_cpu r = { .recent_cores = mean_cores(m->recent, m->n_recent) };
+
+	if (m->n_recent >= SURGE_READINGS) {
+		r.cores = mean_cores(m->recent, SURGE_READINGS);
+		r.bytes_per_s = fmin(m->recent[0].bytes_per_s, m->recent[1].bytes_per_s);
+	}
+	read_usual_load(m, &r);
+	return r;
+}
+
+/* A new replica has no usual load, but the second doubling needs to know that it is full too. */
+static bool
+may_have_surge(const struct cpu_meter *m)
+{
+	struct replica_cpu r;
+
+	if (!m->is_full || usual_age_s(m) > USUAL_AGE_MAX_S)
+		return false;
+	r = cpu_meter_read(m);
+	return !has_usual_load(&r) || has_traffic_risen(&r);
+}
+
+static void
+push_interval(struct cpu_interval *list, unsigned *n, unsigned n_max, struct cpu_interval newest)
+{
+	*n = MIN(*n + 1, n_max);
+	memmove(list + 1, list, (*n - 1) * sizeof(*list));
+	list[0] = newest;
+}
+
+void
+cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double request)
+{
+	double length_s = now->time_s - m->last.time_s, used_s = now->used_s - m->last.used_s;
+	double bytes = now->received_bytes - m->last.received_bytes;
+	struct cpu_interval interval;
+
+	if (!m->has_reading || length_s < 0 || used_s < 0 || bytes < 0) {
+		*m = (struct cpu_meter){ .has_reading = true,
+			.last = *now,
+			.first_s = now->time_s,
+			.follow_until_s = now->time_s };
+		return;
+	}
+	if (length_s < INTERVAL_MIN_S)
+		return;
+	interval = (struct cpu_interval){ m->last.time_s, (float)length_s,
+		(float)fmin(used_s / length_s, AMOUNT_MAX),
+		(float)fmin(bytes / length_s, AMOUNT_MAX) };
+	m->last = *now;
+	if (length_s > INTERVAL_MAX_S) {
+		m->n_recent = 0;
+		m->is_full = false;
+		return;
+	}
+	push_interval(m->recent, &m->n_recent, CPU_RECENT_READINGS, interval);
+	m->is_full = m->n_recent >= SURGE_READINGS &&
+	    is_full(mean_cores(m->recent, SURGE_READINGS), request);
+	if (may_have_surge(m))
+		m->follow_until_s = now->time_s + CPU_FOLLOW_S;
+	else
+		push_interval(m->usual, &m->n_usual, CPU_USUAL_READINGS, interval);
+}
+
+bool
+cpu_meter_is_followed(const struct cpu_meter *m)
+{
+	return m->n_recent >= SURGE_READINGS && m->last.time_s < m->follow_until_s;
+}
+
+/* Encoding */
+
+/* The members of the encoded array, in whole units. */
+static const struct {
+	size_t offset;
+	double unit;
+} encoded[] = {
+	{ offsetof(struct replica_cpu, cores), 1 / CPU_LOAD_PER_CORE },
+	{ offsetof(struct replica_cpu, bytes_per_s), 1 },
+	{ offsetof(struct replica_cpu, recent_cores), 1 / CPU_LOAD_PER_CORE },
+	{ offsetof(struct replica_cpu, usual_cores), 1 / CPU_LOAD_PER_CORE },
+	{ offsetof(struct replica_cpu, usual_bytes_per_s), 1 },
+	{ offsetof(struct replica_cpu, noise_bytes_per_s), 1 },
+	{ offsetof(struct replica_cpu, usual_age_s), 1 },
+};
+
+static double
+member(const struct replica_cpu *r, size_t offset)
+{
+	return *(const double *)(const void *)((const char *)r + offset);
+}
+
+static uint64_t
+whole(double amount)
+{
+	return (uint64_t)fmin(fmax(round(amount), 0), AMOUNT_MAX);
+}
+
+struct value
+replica_cpu_to_value(struct arena *arena, const struct replica_cpu *r)
+{
+	struct value *items = arena_array(arena, ARRAY_LEN(encoded), sizeof(*items));
+
+	for (size_t i = 0; i < ARRAY_LEN(encoded); i++)
+		items[i] = wire_u64(arena, whole(member(r, encoded[i].offset) / encoded[i].unit));
+	return value_array(items, ARRAY_LEN(encoded));
+}
+
+bool
+replica_cpu_from_value(struct value from, struct replica_cpu *ret)
+{
+	struct replica_cpu r = { .request = 0 };
+
+	if (from.tag != VALUE_ARRAY || from.len < ARRAY_LEN(encoded))
+		return false;
+	for (size_t i = 0; i < ARRAY_LEN(encoded); i++) {
+		double amount = value_is_number(from.items[i]) ? value_to_double(from.items[i]) :
+								 -1;
+
+		if (!(amount >= 0 && amount <= AMOUNT_MAX))
+			return false;
+		*(double *)(void *)((char *)&r + encoded[i].offset) = amount * encoded[i].unit;
+	}
+	*ret = r;
+	return true;
+}
+
+/* The replicas of a target */
+
+typedef VEC(const struct replica_cpu *) replica_list;
+
+/* Of two middle values, a median takes the one that argues against a change of the size. */
+enum middle { LOWER, UPPER };
+
+static double
+median_at(const replica_list *list, size_t offset, enum middle middle)
+{
+	double *values = mem_calloc(list->n, sizeof(*values)), sign = middle == UPPER ? -1 : 1;
+	double result;
+
+	for (size_t i = 0; i < list->n; i++)
+		values[i] = sign * member(list->items[i], offset);
+	result = sign * quantile(values, list->n, 0.5);
+	mem_free(values);
+	return result;
+}
+#define MEDIAN(list, name, middle) median_at(list, offsetof(struct replica_cpu, name), middle)
+
+/* Compares the `full` replicas with the usual load of the `known` ones. */
+static void
+describe_full(const replica_list *full, const replica_list *known, struct wire_cpu_load *load)
+{
+	const struct replica_cpu typical = { .cores = MEDIAN(full, cores, LOWER),
+		.bytes_per_s = MEDIAN(full, bytes_per_s, LOWER),
+		.request = MEDIAN(full, request, UPPER),
+		.usual_cores = MEDIAN(known, usual_cores, LOWER),
+		.usual_bytes_per_s = MEDIAN(known, usual_bytes_per_s, UPPER),
+		.noise_bytes_per_s = MEDIAN(known, noise_bytes_per_s, UPPER) };
+	double explained_cores = traffic_factor(&typical) * typical.usual_cores;
+
+	load->full = full->n;
+	load->is_surge = has_traffic_risen(&typical) &&
+	    explained_cores >= EXPLAINED_SHARE * typical.cores;
+	load->usage = whole(typical.cores * CPU_LOAD_PER_CORE);
+	load->request = whole(typical.request * CPU_LOAD_PER_CORE);
+	load->traffic_percent = whole(traffic_factor(&typical) * 100);
+}
+
+struct wire_cpu_load
+cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n, size_t n_ready)
+{
+	struct wire_cpu_load load = { .ready = 0 };
+	replica_list full = { 0 }, known = { 0 };
+
+	for (const struct replica_cpu *r = replicas; r < replicas + n; r++) {
+		if (is_full(r->cores, r->request))
+			vec_push(&full, r);
+		if (has_usual_load(r))
+			vec_push(&known, r);
+	}
+	if (known.n != 0) {
+		load.ready = n_ready;
+		load.recent_usage = whole(MEDIAN(&known, recent_cores, UPPER) * CPU_LOAD_PER_CORE);
+		load.usual_usage = whole(MEDIAN(&known, usual_cores, LOWER) * CPU_LOAD_PER_CORE);
+	}
+	if (known.n != 0 && full.n != 0 && (double)full.n >= FULL_REPLICAS_SHARE * (double)n_ready)
+		describe_full(&full, &known, &load);
+	vec_fini(&full);
+	vec_fini(&known);
+	return load;
+}
