@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "api/node_status.h"
+#include "metrics/window/cpu_meter.h"
 #include "metrics/window/window.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -95,6 +96,22 @@ check_status(struct value status, struct arena *arena)
 		must(problem_types[found.list.items[i].type].category != CATEGORY_CLUSTER);
 }
 
+/* Combines a node's pods as one target. A surge needs three quarters of them. */
+static void
+check_pod_cpu(struct value pods, struct arena *arena)
+{
+	size_t n_ready = pods.tag == VALUE_OBJECT ? pods.len : 0, n = 0;
+	struct replica_cpu *replicas = arena_array(arena, n_ready, sizeof(*replicas));
+	struct wire_cpu_load load;
+
+	for (size_t i = 0; i < n_ready; i++)
+		if (replica_cpu_from_value(pods.pairs[i].val, &replicas[n]))
+			replicas[n++].request = 0.5;
+	load = cpu_load_from_replicas(replicas, n, n_ready, n_ready);
+	wire_cpu_load_read(wire_cpu_load_value(arena, &load), &load);
+	must(load.full <= load.ready && (!load.is_surge || 4 * load.full >= 3 * n_ready));
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -107,6 +124,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		OK &&
 	    fields.tag == VALUE_OBJECT) {
 		check_status(wire_get(fields, "status"), arena);
+		check_pod_cpu(wire_get(fields, "pod_cpu"), arena);
 		if (metric_report_parse(arena, fields, &report, &diag) == OK)
 			check_report(&report);
 		else

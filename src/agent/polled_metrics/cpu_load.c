@@ -13,7 +13,8 @@ polled_target_set_cpu(struct polled_target *target, const struct replica_cpu *re
     size_t n_ready)
 {
 	struct polled_metrics *metrics = target->namespace->poll.metrics;
-	struct wire_cpu_load load = cpu_load_from_replicas(replicas, n, n_ready);
+	struct wire_cpu_load load = cpu_load_from_replicas(replicas, n, n_ready,
+	    polled_target_ordered(target));
 	struct arena *arena = metrics->cpu_arena;
 	int64_t now_ns = clock_mono_ns();
 

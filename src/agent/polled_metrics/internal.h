@@ -112,6 +112,9 @@ void source_set(struct source *source, enum err e, const struct wire_sample *sam
 MUST_CHECK enum err polled_target_pods(const struct polled_target *target, struct arena *arena,
     struct pod_list *ret, struct diag *diag);
 
+/* Returns the size that the target's platform was asked for, or 0 if that is unknown. */
+size_t polled_target_ordered(const struct polled_target *target);
+
 /* The metrics APIs (metrics_api.c). Each function leads to one poll_finish(). */
 
 /* Starts to read the resource usage of a namespace. */

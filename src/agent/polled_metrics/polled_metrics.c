@@ -212,6 +212,19 @@ polled_target_pods(const struct polled_target *target, struct arena *arena, stru
 	    workload->namespace, workload->selector, ret, diag);
 }
 
+size_t
+polled_target_ordered(const struct polled_target *target)
+{
+	const struct polled_metrics *metrics = target->namespace->poll.metrics;
+	struct str key = str_from_c(target->key);
+	const struct workload *workload = workload_get(metrics, key);
+	const struct row_target *row = state_cache_target(agent_state_cache(metrics->state), key);
+
+	if (workload != NULL)
+		return (size_t)workload->requested;
+	return row->spec.mode == ROW_OBSERVE ? 0 : (size_t)row->desired;
+}
+
 /* Returns the `metrics` of a target's spec as an array. */
 static struct value
 spec_metrics(const struct polled_metrics *metrics, struct str key)

@@ -258,9 +258,11 @@ median_at(const replica_list *list, size_t offset, enum middle middle)
 }
 #define MEDIAN(list, name, middle) median_at(list, offsetof(struct replica_cpu, name), middle)
 
-/* Compares the `full` replicas with the usual load of the `known` ones. */
+/* Compares the `full` replicas with the usual load of the `known` ones. `ready_share` is the
+ * part of the ordered replicas that is ready. */
 static void
-describe_full(const replica_list *full, const replica_list *known, struct wire_cpu_load *load)
+describe_full(const replica_list *full, const replica_list *known, double ready_share,
+    struct wire_cpu_load *load)
 {
 	const struct replica_cpu typical = { .cores = MEDIAN(full, cores, LOWER),
 		.bytes_per_s = MEDIAN(full, bytes_per_s, LOWER),
@@ -269,9 +271,12 @@ describe_full(const replica_list *full, const replica_list *known, struct wire_c
 		.usual_bytes_per_s = MEDIAN(known, usual_bytes_per_s, UPPER),
 		.noise_bytes_per_s = MEDIAN(known, noise_bytes_per_s, UPPER) };
 	double explained_cores = traffic_factor(&typical) * typical.usual_cores;
+	/* By default, a rolling update takes a quarter of the pods away, and the others get a third
+	 * more. The replacements end that, so the traffic must have risen for them too. */
+	bool exceeds_order = traffic_factor(&typical) * ready_share >= RISE_FACTOR;
 
 	load->full = full->n;
-	load->is_surge = has_traffic_risen(&typical) &&
+	load->is_surge = has_traffic_risen(&typical) && exceeds_order &&
 	    explained_cores >= EXPLAINED_SHARE * typical.cores;
 	load->usage = whole(typical.cores * CPU_LOAD_PER_CORE);
 	load->request = whole(typical.request * CPU_LOAD_PER_CORE);
@@ -279,7 +284,8 @@ describe_full(const replica_list *full, const replica_list *known, struct wire_c
 }
 
 struct wire_cpu_load
-cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n, size_t n_ready)
+cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n, size_t n_ready,
+    size_t n_ordered)
 {
 	struct wire_cpu_load load = { .ready = 0 };
 	replica_list full = { 0 }, known = { 0 };
@@ -296,7 +302,8 @@ cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n, size_t n_re
 		load.usual_usage = whole(MEDIAN(&known, usual_cores, LOWER) * CPU_LOAD_PER_CORE);
 	}
 	if (known.n != 0 && full.n != 0 && (double)full.n >= FULL_REPLICAS_SHARE * (double)n_ready)
-		describe_full(&full, &known, &load);
+		describe_full(&full, &known, (double)n_ready / (double)MAX(n_ready, n_ordered),
+		    &load);
 	vec_fini(&full);
 	vec_fini(&known);
 	return load;

@@ -73,9 +73,10 @@ struct value replica_cpu_to_value(struct arena *arena, const struct replica_cpu 
 bool replica_cpu_from_value(struct value from, struct replica_cpu *ret);
 
 /* Combines the `n` followed replicas among a target's `n_ready` ready ones. Each needs a positive
- * `request`. The result's `ready` is 0 if none of them knows its usual load.
+ * `request`. `n_ordered` is the size that the platform was asked for. The result's `ready` is 0 if
+ * no replica knows its usual load.
  *
  * A replica that is not listed counts as calm, and all amounts are medians. A minority of the
  * replicas can therefore neither cause a surge nor set its size, whatever their meters report. */
 struct wire_cpu_load cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n,
-    size_t n_ready);
+    size_t n_ready, size_t n_ordered);

@@ -19,6 +19,7 @@ decision_tests = \
 	tests/unit/decision/circuit/test_rule_properties \
 	tests/unit/decision/limits/test_group_budget \
 	tests/unit/decision/graph/test_call_graph \
+	tests/unit/decision/pipeline/test_cpu_surge \
 	tests/unit/decision/pipeline/test_events \
 	tests/unit/decision/target/test_guards \
 	tests/unit/decision/pipeline/test_bad_inputs \
@@ -106,6 +107,7 @@ tests_unit_decision_circuit_test_breaker_rules_LDADD = $(DECISION_LIBS) $(TEST_L
 tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_limits_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_graph_test_call_graph_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_pipeline_test_cpu_surge_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_events_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_evidence_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_evidence_test_replica_coverage_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -1,5 +1,5 @@
 /* Tests the agent registry: liveness, rate limiting, duplicate IDs, actuation
- * results and local breakers. */
+ * results, local breakers and the CPU of pods. */
 #include "unit/controller/json_helpers.h"
 
 #include "base/resource_limits.h"
@@ -32,7 +32,7 @@ teardown(void **state)
 
 	agent_registry_expire(w->registry, INT64_MAX);
 	assert_int_equal(w->registry->liveness.n + w->registry->actuations.n +
-		w->registry->breakers.n,
+		w->registry->breakers.n + w->registry->pod_cpu_bytes,
 	    0);
 	agent_registry_free(w->registry);
 	metrics_free(w->rt.metrics);
@@ -304,4 +304,52 @@ TEST(breaker_lists_expire)
 	assert_int_equal(n_breakers(w, "k"), 1);
 	local_breakers_expire(w->registry, S(131));
 	assert_int_equal(n_breakers(w, "k"), 0);
+}
+
+/* The CPU of pods */
+
+/* Reports `n` valid pods and a malformed one, at 100 s. */
+static void
+report_pods(struct env *w, const char *agent, unsigned n)
+{
+	struct value_pair *pods = arena_array(w->arena, n + 1, sizeof(*pods));
+	struct value readings = json(w->arena, "[1, 2, 3, 4, 5, 6, 7]");
+	struct wire_report report = { .region = STR("eu"), .agent = str_from_c(agent) };
+
+	for (unsigned i = 0; i <= n; i++)
+		pods[i] = (struct value_pair){ value_string_c(arena_printf(w->arena, "%036u", i)),
+			i < n ? readings : value_int(1) };
+	report.pod_cpu = value_object_from(pods, n + 1);
+	pod_cpu_update(w->registry, &report, S(100));
+}
+
+static uint32_t
+n_pods(struct env *w, const char *region, const char *agent, int64_t at_s)
+{
+	return wire_get(pod_cpu_get(w->registry, w->arena, str_from_c(region), S(at_s)), agent).len;
+}
+
+TEST(only_current_pods_of_node_agents_are_relayed_within_their_region)
+{
+	struct env *w = *state;
+
+	report_pods(w, "k8s.node.a", 2);
+	report_pods(w, "web-1", 2);
+	assert_int_equal(n_pods(w, "eu", "k8s.node.a", 103), 2);
+	assert_int_equal(n_pods(w, "eu", "web-1", 103), 0);
+	assert_int_equal(n_pods(w, "us", "k8s.node.a", 103), 0);
+	assert_int_equal(n_pods(w, "eu", "k8s.node.a", 110), 0);
+}
+
+TEST(one_node_cannot_displace_the_pods_of_others)
+{
+	struct env *w = *state;
+
+	report_pods(w, "k8s.node.hostile", 20000);
+	report_pods(w, "k8s.node.a", 2);
+	assert_int_equal(n_pods(w, "eu", "k8s.node.hostile", 100), LIMIT_POD_CPU_PODS);
+	assert_int_equal(n_pods(w, "eu", "k8s.node.a", 100), 2);
+	for (unsigned i = 0; i < 100; i++)
+		report_pods(w, arena_printf(w->arena, "k8s.node.%u", i), 100);
+	assert_in_range(w->registry->pod_cpu_bytes, 1, LIMIT_POD_CPU_BYTES);
 }

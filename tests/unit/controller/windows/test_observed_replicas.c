@@ -115,6 +115,28 @@ TEST(only_the_current_actuator_may_send_samples)
 	assert_int_not_equal(report(w, 3, "\"replicas\":4").samples.len, 0);
 }
 
+static bool
+report_cpu_surge(struct env *w, const char *agent, int64_t at_s)
+{
+	return observed_replicas_set_cpu_load(&w->map, str_from_c(agent),
+	    (struct value_pair){
+		value_string(PAY), json(w->arena, "{\"ready\": 4, \"is_surge\": true}") },
+	    T(at_s));
+}
+
+TEST(only_the_current_actuator_may_report_a_surge_of_cpu)
+{
+	struct env *w = *state;
+
+	report(w, 100, "\"replicas\":4");
+	assert_false(report_cpu_surge(w, "n2", 100));
+	assert_int_equal(observed_replicas_get(&w->map, PAY).cpu.at_ns, 0);
+	assert_true(report_cpu_surge(w, "n1", 101));
+	assert_true(report_cpu_surge(w, "n1", 102));
+	assert_int_equal(observed_replicas_get(&w->map, PAY).cpu.at_ns, T(102));
+	assert_int_equal(observed_replicas_get(&w->map, PAY).cpu_surge.at_ns, T(101));
+}
+
 TEST(samples_exist_exactly_while_kubernetes_measures)
 {
 	struct env *w = *state;

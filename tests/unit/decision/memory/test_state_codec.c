@@ -37,6 +37,11 @@ random_memory(struct rng *rng)
 	if (rng_below(rng, 2) == 0)
 		m.trial = (struct trial){ TRIAL_MEASURING, 1, 2, 3, 4, 5, "error_rate",
 			{ 6, SYMPTOM_AT_LIMIT, 7, 8 } };
+	if (rng_below(rng, 2) == 0) {
+		m.burst.phase = BURST_HIGH;
+		m.burst.is_of_cpu = true;
+		m.pause = (struct surge_pause){ 9, 3, 11 };
+	}
 	m.direction = (int)rng_below(rng, 3) - 1;
 	m.compared = rng_below(rng, 2) == 0;
 	m.agrees = m.compared && rng_below(rng, 2) == 0;
@@ -65,6 +70,9 @@ TEST(state_round_trips)
 		assert_int_equal(scale_memory_read(v, &back, NULL), OK);
 		assert_int_equal(back.sizes.ready, m.sizes.ready);
 		assert_int_equal(back.sizes.past[0].n, 2);
+		assert_int_equal(back.burst.is_of_cpu, m.burst.is_of_cpu);
+		assert_true(back.pause.surged_ns == m.pause.surged_ns &&
+		    back.pause.from == m.pause.from && back.pause.until_ns == m.pause.until_ns);
 		assert_memory_equal(&back.trial, &m.trial, sizeof(m.trial));
 		assert_int_equal(back.direction, m.direction);
 		assert_int_equal(back.compared, m.compared);

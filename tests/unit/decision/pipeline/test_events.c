@@ -470,19 +470,30 @@ TEST(poisson_noise_of_a_gauge_is_no_surge)
 	}
 }
 
-TEST(gauge_surge_waits_for_the_tick_after_a_scale_in)
+/* Runs 400 s of a gauge at 200 with ticks, which outlasts the stabilization. */
+static void
+scale_in_to_two(struct fixture *w)
+{
+	for (int i = 0; i < 40; i++) {
+		load(w, 10, 1, 200, 0);
+		w->observed.replicas = (uint32_t)fixture_int(w->row, "desired");
+		fixture_target(w);
+		w->tick.tick_ns -= w->tick.period_ns;
+	}
+	assert_int_equal(fixture_int(w->row, "desired"), 2);
+}
+
+TEST(gauge_surge_waits_for_the_tick_after_a_false_alarm)
 {
 	struct fixture w;
 
 	target_init(&w, SETTINGS(""));
-	for (int i = 0; i < 40; i++) {
-		load(&w, 10, 1, 200, 0);
-		w.observed.replicas = (uint32_t)fixture_int(w.row, "desired");
-		fixture_target(&w);
-		w.tick.tick_ns -= w.tick.period_ns;
-	}
+	scale_in_to_two(&w);
+	assert_int_equal(load(&w, 2, 1, 600, 0), 6);
+	scale_in_to_two(&w);
+	load(&w, 1600, 1, 200, 0);
 	assert_int_equal(load(&w, 2, 1, 600, 0), 2);
-	load(&w, 1800, 1, 200, 0);
+	load(&w, 400, 1, 200, 0);
 	assert_int_equal(load(&w, 2, 1, 600, 0), 6);
 	fixture_fini(&w);
 }
