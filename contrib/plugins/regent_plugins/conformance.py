@@ -339,6 +339,49 @@ def metric_has_a_value(session):
     require_error(missing, "the last result")
 
 
+def require_counters(result):
+    replicas = result.get("replicas")
+    require(
+        isinstance(replicas, list) and all(isinstance(each, dict) for each in replicas),
+        "replicas must be a list of objects",
+        result,
+    )
+    require(
+        is_count(result.get("ready")) and result["ready"] >= len(replicas),
+        "ready must count at least the listed replicas",
+        result,
+    )
+    for each in replicas:
+        require(is_text(each.get("id")), "id must be a text", each)
+        for name, low in ("time_s", 0), ("used_s", 0), ("received_bytes", 0), ("limit", 0.001):
+            is_valid = is_number(each.get(name)) and each[name] >= low
+            require(is_valid, f"{name} must be a number of at least {low}", each)
+    ids = [each["id"] for each in replicas]
+    require(len(set(ids)) == len(ids), "each replica must have its own id", ids)
+
+
+def cpu_counters_advance(session):
+    def read():
+        result, missing = session.batch("cpu_counters", "resources", [session.resource(), MISSING])
+        require_counters(result)
+        require_error(missing, "the last result")
+        return {each["id"]: each for each in result["replicas"]}
+
+    def advanced(new):
+        return [key for key in old.keys() & new.keys() if new[key]["time_s"] > old[key]["time_s"]]
+
+    session.need("cpu_counters")
+    if not (old := session.retry(read, bool)):
+        raise Skip("no replica has counters")
+    new = session.retry(read, advanced)
+    require(advanced(new), "time_s must advance for a replica with the same id", new)
+    for key in advanced(new):
+        for name in "used_s", "received_bytes":
+            require(
+                new[key][name] >= old[key][name], f"{name} must only grow", [old[key], new[key]]
+            )
+
+
 def discovered_resources_can_be_observed(session):
     found = session.results("discover")
     for entry in found:
@@ -437,6 +480,7 @@ CHECKS = [
     full_batch_is_answered_in_order,
     missing_metric_is_an_error,
     metric_has_a_value,
+    cpu_counters_advance,
     discovered_resources_can_be_observed,
     scaling_a_missing_resource_is_an_error,
     expired_request_changes_nothing,

@@ -11,7 +11,7 @@ import threading
 import time
 
 VERSION = 1
-METHODS = ("observe", "scale", "metrics", "cpu", "discover")
+METHODS = ("observe", "scale", "metrics", "cpu", "cpu_counters", "discover")
 TEXT_MAX = 1000  # The agent keeps no more characters of a reason or an error.
 # The agent waits 30 s for an answer, and an observation may have two rounds of reads. A call's own
 # timeout should be shorter than a round, so that a call that hangs is reported as such.
@@ -94,10 +94,11 @@ def check_token(request, stored, remedy):
 def serve(plugin):
     """Answers requests with the methods of `plugin`, and ends the process with its input.
 
-    observe(resources), metrics(queries), cpu(resources) and discover() return a list of results,
-    and scale(request) returns nothing. Each request has its own thread, so that a slow one delays
-    no other, and the methods must be thread-safe. The agent never sends two scale requests for
-    one resource at once. `plugin.interval_s`, if it exists, is the shortest polling interval.
+    observe(resources), metrics(queries), cpu(resources), cpu_counters(resources) and discover()
+    return a list of results, and scale(request) returns nothing. Each request has its own thread,
+    so that a slow one delays no other, and the methods must be thread-safe. The agent never sends
+    two scale requests for one resource at once. `plugin.interval_s`, if it exists, is the shortest
+    interval at which the agent polls any method but cpu_counters.
     """
     output, sys.stdout = sys.stdout, sys.stderr  # A library's print() must not corrupt a line.
     lock = threading.Lock()
@@ -106,6 +107,7 @@ def serve(plugin):
         "scale": lambda request: plugin.scale(request) or {},
         "metrics": lambda request: {"results": plugin.metrics(request["queries"])},
         "cpu": lambda request: {"results": plugin.cpu(request["resources"])},
+        "cpu_counters": lambda request: {"results": plugin.cpu_counters(request["resources"])},
         "discover": lambda request: {"results": plugin.discover()},
     }
 

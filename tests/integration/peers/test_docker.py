@@ -140,7 +140,7 @@ def assert_refuses(shop, plugin, reason):
 def test_compose_conformance(shop, engine):
     shop.up()
     with contextlib.closing(PluginProcess("docker", shop.argument, **engine)) as plugin:
-        plugin.check_conformance(WEB)
+        assert "cpu counters advance" in plugin.check_conformance(WEB)
 
 
 @pytest.mark.parametrize("program", ["current", "debian"])

@@ -48,6 +48,70 @@ def test_cpu_covers_the_ready_containers_and_counts_those_without_a_value(shop, 
     wait_cpu(plugin, "compose/shop/gone", error="no container is ready")
 
 
+def counters(plugin, resource):
+    return plugin.call("cpu_counters", resources=[resource])["results"][0]
+
+
+def wait_counters(plugin, resource, ready, listed):
+    """Returns the replicas of the first result of `cpu_counters` that has these numbers."""
+    seen = {}
+
+    def matches():
+        seen.update(counters(plugin, resource))
+        return seen.get("ready") == ready and len(seen["replicas"]) == listed
+
+    wait_until(matches, 60, lambda: str(seen))
+    return seen["replicas"]
+
+
+def test_counters_cover_the_ready_containers_with_a_network_of_their_own(shop, plugin):
+    check = {"test": "test ! -e /sick", "interval": "1s", "retries": 1}
+    shop.up(
+        {"healthcheck": check, "scale": 2, "cpus": 0.5},
+        other={},
+        host={"network_mode": "host"},
+        guest={"network_mode": "service:other"},
+    )
+    assert [each["limit"] for each in wait_counters(plugin, WEB, 2, 2)] == [0.5, 0.5]
+    shop.docker("exec", "shop-web-2", *shell(": >/sick"))
+    (first,) = wait_counters(plugin, WEB, 1, 1)
+    web = shop.inspect("shop-web-1")
+    assert web["Id"].startswith(first["id"]) and first["used_s"] > 0
+    for name in "compose/shop/host", "compose/shop/guest":
+        wait_cpu(plugin, name, measured=1)
+        assert counters(plugin, name) == {"ready": 1, "replicas": []}
+    assert "may not scale" in counters(plugin, "compose/blog/web")["error"]
+
+
+def test_counters_need_frequent_lists_only_while_a_container_is_busy(shop, plugin, proxy):
+    def lists_in(n_readings):
+        times, before = set(), proxy.requests.count("GET /containers/json")
+
+        def has_enough():
+            times.update(each["time_s"] for each in counters(plugin, WEB).get("replicas", ()))
+            return len(times) >= n_readings
+
+        wait_until(has_enough, 60, "readings")
+        return proxy.requests.count("GET /containers/json") - before
+
+    shop.up({"command": shell(BURN), "cpus": 0.03})
+    wait_counters(plugin, WEB, 1, 1)
+    wait_until(lambda: lists_in(4) <= 1, 60, "few lists")
+    (shop.out / "busy").touch()
+    wait_until(lambda: lists_in(4) >= 3, 60, "a list per second")
+    assert sum(each.endswith("/stats") for each in proxy.requests) == 1
+
+
+def test_streams_end_when_the_agent_stops_asking(shop, in_process, proxy, monkeypatch):
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{proxy.server_address}")
+    monkeypatch.setattr("regent_plugins.docker.cpu.IDLE_S", 3)
+    shop.up()
+    for _ in range(2):
+        wait_until(lambda: in_process.cpu([WEB])[0].get("measured"), 60, "a measurement")
+        assert proxy.streams
+        wait_until(lambda: not proxy.streams, 60, "the end of the stream")
+
+
 def test_goal_for_cpu_scales_out_and_scales_in_only_on_complete_data(
     shop, plugin, proxy, make_fleet
 ):
@@ -133,6 +197,8 @@ class TestSwarm:
         containers = client.containers
         monkeypatch.setattr(client, "containers", lambda *a, **k: containers(*a, **k)[:1])
         wait_until(lambda: in_process.cpu(["swarm/web"])[0].get("missing") == 1, 60, "partial")
+        (result,) = in_process.cpu_counters(["swarm/web"])
+        assert result["ready"] == 2 and len(result["replicas"]) <= 1
         monkeypatch.setattr(client, "containers", lambda *a, **k: [])
         assert "other nodes" in in_process.cpu(["swarm/web"])[0]["error"]
 

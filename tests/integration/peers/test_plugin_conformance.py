@@ -12,7 +12,11 @@ WRITE = 'open(os.path.join(FOLDER, request["resource"]), "w").write(str(request[
 # The example with the methods that it lacks.
 COMPLETE = EXAMPLE.replace(
     '"scale"]}',
-    """"scale", "metrics", "discover"]}
+    """"scale", "metrics", "cpu_counters", "discover"]}
+    if request["method"] == "cpu_counters":
+        t = time.monotonic()
+        replica = {"id": "a", "time_s": t, "used_s": t / 2, "received_bytes": 7, "limit": 1}
+        return {"results": [{"ready": 3, "replicas": [replica]}, {"error": "unknown"}]}
     if request["method"] == "metrics":
         return {"results": [{"value": 1.5} if query["metric"] == "depth" else {"error": "none"}
                             for query in request["queries"]]}
@@ -98,6 +102,10 @@ MUTANTS = [
     ('request["resources"]', 'sorted(request["resources"])', "in order"),
     ('{"error": "none"}', '{"value": 0}', "missing metric"),
     ("1.5", 'float("nan")', "finite number"),
+    ('"ready": 3', '"ready": 0', "ready must count"),
+    ("[replica]", "[replica] * 2", "its own id"),
+    ('"limit": 1', '"limit": 0', "limit must be"),
+    ("t / 2", "1 / t", "used_s must only grow"),
     ('"kind": "file", ', "", "kind and name"),
     ('"max": 9', '"max": 9, "min": 10', "min must not exceed"),
     ('"resource": "web"', '"resource": "other"', "discovered resources"),

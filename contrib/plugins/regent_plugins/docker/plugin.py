@@ -1,14 +1,20 @@
 """Routes the agent's requests to Compose or Swarm, and keeps resources from delaying each other."""
 import concurrent.futures
 
-from ..protocol import Busy, Failure, attempt_all, describe
+from ..protocol import Busy, Failure, attempt, describe
 from .compose import Compose
-from .cpu import CpuMeter, read_container
-from .engine import connect, explain, find, in_background, with_client
+from .cpu import Services
+from .engine import connect, explain, find, in_background
 from .swarm import Swarm
 
 OBSERVE_WAIT_S = 5  # One response has all resources, so it waits only this long for a slow one.
-STATS_THREADS = 32  # Older engines answer all waiting requests for statistics once per second.
+LIST_WAIT_S = 0.5  # The response to `cpu_counters` must precede the next request.
+LIST_LATE_MAX_S = 2  # An older list could lack the replicas that a surge has just added.
+
+
+def result_of(outcome):
+    """Returns the item of `results` for a dictionary or an exception."""
+    return describe(explain(outcome)) if isinstance(outcome, Exception) else outcome
 
 
 class Plugin:
@@ -18,7 +24,7 @@ class Plugin:
         self.projects = {each.name: each for each in projects}
         self.platforms = {"compose": Compose(self.projects), "swarm": Swarm()}
         self.slow = set()  # The resources whose last observation came too late.
-        self.meter = CpuMeter()
+        self.services = Services()
 
     def parse(self, resource):
         """Returns a resource's platform, and the key of its service."""
@@ -64,18 +70,33 @@ class Plugin:
         concurrent.futures.wait(prompt or futures.values(), OBSERVE_WAIT_S)
         return [self.result(resource, futures[resource]) for resource in resources]
 
-    def measure_cpu(self, api, resource):
+    def list_ready(self, api, resource, service):
         platform, key = self.parse(resource)
-        local, n_remote = platform.ready_containers(api, key)
-        calls = {each: (with_client, read_container, each) for each in local}
-        return self.meter.measure(resource, attempt_all(calls, STATS_THREADS), n_remote)
+        service.set_ready(*platform.ready_containers(api, key))
 
     def cpu(self, resources):
-        futures = {each: in_background(self.measure_cpu, each) for each in set(resources)}
+        services = self.services.get(resources)
+        lists = {each: in_background(self.list_ready, each, services[each]) for each in services}
         return [
-            describe(explain(future.exception())) if future.exception() else future.result()
-            for future in map(futures.get, resources)
+            result_of(lists[each].exception() or attempt(services[each].cpu)) for each in resources
         ]
+
+    def cpu_counters(self, resources):
+        services, started = self.services.get(resources), []
+        for resource, service in services.items():
+            if service.list_overdue_s() >= 0 and (not service.listing or service.listing.done()):
+                service.listing = in_background(self.list_ready, resource, service)
+                started.append(service.listing)
+        concurrent.futures.wait(started, LIST_WAIT_S)
+        return [result_of(self.counters_of(services[each])) for each in resources]
+
+    @staticmethod
+    def counters_of(service):
+        """Returns a result of `cpu_counters`, or an exception if the ready replicas are unknown."""
+        if service.list_overdue_s() <= LIST_LATE_MAX_S:
+            return service.cpu_counters()
+        error = service.listing and service.listing.done() and service.listing.exception()
+        return error or Busy("Docker is slow to list the containers")
 
     def scale(self, request):
         platform, key = self.parse(request["resource"])
