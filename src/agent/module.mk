@@ -137,6 +137,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/polled_metrics/cpu_load.c \
 	src/agent/polled_metrics/internal.h \
 	src/agent/polled_metrics/metrics_api.c \
+	src/agent/polled_metrics/plugin_counters.c \
 	src/agent/polled_metrics/plugin_source.c \
 	src/agent/polled_metrics/polled_metrics.c \
 	src/agent/polled_metrics/polled_metrics.h \

@@ -1,5 +1,6 @@
 /* Fuzzes the responses of plugins. A line is either rejected with a message, or yields results
  * whose texts are bounded and valid, and whose counts are plausible. */
+#include <math.h>
 #include <stdlib.h>
 
 #include "agent/actuator/actuator.h"
@@ -17,6 +18,24 @@ check_text(const char *text, bool may_be_empty)
 }
 
 static void
+check_cpu_counters(struct arena *arena, struct value body)
+{
+	struct plugin_cpu_counters counters;
+
+	if (plugin_parse_cpu_counters(arena, body, &counters, NULL) != OK)
+		return;
+	if (counters.n > counters.ready || counters.n > PLUGIN_REPLICAS_MAX)
+		abort();
+	for (size_t i = 0; i < counters.n; i++) {
+		const struct plugin_reading *r = &counters.readings[i];
+
+		if (!isfinite(r->time_s + r->used_s + r->received_bytes + r->limit) ||
+		    r->limit <= 0 || (i != 0 && str_eq(r->id, counters.readings[0].id)))
+			abort();
+	}
+}
+
+static void
 check_result(struct arena *arena, struct plugin_response result)
 {
 	struct wire_counted counts;
@@ -25,6 +44,7 @@ check_result(struct arena *arena, struct plugin_response result)
 	if (result.e != OK)
 		return;
 	check_text(plugin_text(arena, result.body, "problem"), true);
+	check_cpu_counters(arena, result.body);
 	if (hook_read_counts(result.body, &counts, NULL) == OK &&
 	    counts.replicas > SCALE_REPLICAS_MAX)
 		abort();

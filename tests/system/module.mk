@@ -55,6 +55,7 @@ system_tests = \
 	tests/system/test_notifications.py \
 	tests/system/test_outages.py \
 	tests/system/test_overrides.py \
+	tests/system/test_plugin_cpu_surge.py \
 	tests/system/test_plugin_metrics.py \
 	tests/system/test_plugins.py \
 	tests/system/test_pools.py \

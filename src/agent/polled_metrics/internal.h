@@ -68,6 +68,7 @@ struct polled_target {
 	bool has_workload; /* Kubernetes runs it. */
 	bool has_cpu_goal; /* Its spec has a goal for the CPU of whole replicas. */
 	int64_t cpu_followed_until_ns; /* Monotonic. Until then, its load is reported. */
+	struct plugin_counters *counters; /* NULL unless its plugin has been asked for them. */
 	uint64_t spec_hash;
 	size_t n_sources;
 	struct source sources[];
@@ -88,6 +89,7 @@ struct polled_metrics {
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	struct plugins *plugins;
 	struct plugin_batcher *plugin_batcher, *cpu_batcher; /* For `metrics` and `cpu`. */
+	struct plugin_batcher *counters_batcher; /* For `cpu_counters`. */
 	struct http_client *http; /* For scrapes; it has no credentials. */
 	struct net_timer *timer;
 	struct map targets, namespaces;
@@ -133,6 +135,17 @@ struct plugin_batcher *plugin_poll_batcher(const struct source *source);
 
 /* Stores the result of a request for the source `owner`. */
 void plugin_poll_on_result(void *owner, const struct plugin_response *result);
+
+/* The counters of a plugin's replicas (plugin_counters.c) */
+
+/* Requests the counters of a target, if its plugin has them and has answered the last request. */
+void plugin_counters_poll(struct polled_target *target);
+
+/* Adds a result to the meters of the counters `owner`, and calls polled_target_set_cpu(). */
+void plugin_counters_on_result(void *owner, const struct plugin_response *result);
+
+/* Cancels the request and frees the meters. Accepts NULL. */
+void plugin_counters_free(struct plugin_counters *counters);
 
 /* Surges of CPU (cpu_load.c) */
 

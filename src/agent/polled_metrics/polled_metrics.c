@@ -309,6 +309,7 @@ target_remove(struct polled_metrics *metrics, struct polled_target *target)
 
 	for (size_t i = 0; i < target->n_sources; i++)
 		source_fini(&target->sources[i]);
+	plugin_counters_free(target->counters);
 	if (target->unsent)
 		TAILQ_REMOVE(&metrics->unsent, target, unsent_link);
 	LIST_REMOVE(target, link);
@@ -386,6 +387,8 @@ on_timer(void *data)
 
 		if (target->has_workload)
 			poll_enqueue_if_due(&target->namespace->poll, target->namespace, now_ns);
+		else if (target->has_cpu_goal)
+			plugin_counters_poll(target);
 		for (size_t k = 0; k < target->n_sources; k++) {
 			pod_scraper_count_calls(target->sources[k].scraper);
 			if (target->sources[k].poll.from != METRIC_FROM_RESOURCE)
@@ -424,6 +427,8 @@ polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *stat
 		    plugin_poll_on_result),
 		.cpu_batcher = plugin_batcher_new(runtime, "cpu", "resources",
 		    plugin_poll_on_result),
+		.counters_batcher = plugin_batcher_new(runtime, "cpu_counters", "resources",
+		    plugin_counters_on_result),
 		.cpu_arena = arena_new(),
 		.http = kubernetes == NULL ? NULL : http_client_new(runtime->loop),
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
@@ -448,6 +453,7 @@ polled_metrics_free(struct polled_metrics *metrics)
 		target_remove(metrics, entry->data);
 	plugin_batcher_free(metrics->plugin_batcher);
 	plugin_batcher_free(metrics->cpu_batcher);
+	plugin_batcher_free(metrics->counters_batcher);
 	map_fini(&metrics->targets);
 	map_fini(&metrics->namespaces);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)

@@ -1,9 +1,12 @@
 /* The parser of the plugin protocol (src/docs/reference/plugin.md). */
 #include "api/wire/plugin_protocol.h"
 
+#include "api/row/scaling_spec.h"
 #include "api/wire/wire.h"
 
 enum { QUOTED_MAX = 80 }; /* Bytes of an invalid line that an error shows. */
+#define COUNTER_MAX 0x1p64 /* The kernel's counters have 64 bits. */
+#define LIMIT_MIN 0.001 /* Cores. The kernel grants no smaller quota. */
 
 static const char *
 copy_text(struct arena *arena, struct str text, size_t max)
@@ -131,4 +134,55 @@ plugin_result(struct arena *arena, const struct plugin_response *response, size_
 		return (struct plugin_response){ .e = ERR_REFUSED,
 			.text = "the plugin's results lack an object for each item" };
 	return classify(arena, results.items[index]);
+}
+
+static bool
+read_amount(struct value object, const char *name, double min, double *ret)
+{
+	struct value v = wire_get(object, name);
+
+	if (!value_is_number(v))
+		return false;
+	*ret = value_to_double(v);
+	return *ret >= min && *ret <= COUNTER_MAX;
+}
+
+static bool
+read_reading(struct value item, struct plugin_reading *r)
+{
+	r->id = wire_str_or(item, "id", STR(""));
+	return r->id.len != 0 && r->id.len <= PLUGIN_REPLICA_ID_MAX &&
+	    read_amount(item, "time_s", 0, &r->time_s) &&
+	    read_amount(item, "used_s", 0, &r->used_s) &&
+	    read_amount(item, "received_bytes", 0, &r->received_bytes) &&
+	    read_amount(item, "limit", LIMIT_MIN, &r->limit);
+}
+
+enum err
+plugin_parse_cpu_counters(struct arena *arena, struct value result, struct plugin_cpu_counters *ret,
+    struct diag *diag)
+{
+	struct value list = wire_get(result, "replicas");
+	uint64_t ready = wire_u64_or(result, "ready", UINT64_MAX);
+	struct plugin_reading *readings;
+	struct map ids = { 0 };
+	size_t n = 0;
+
+	if (list.tag != VALUE_ARRAY || ready > SPEC_REPLICAS_MAX || list.len > ready)
+		return err_set(diag, ERR_INVAL,
+		    "replicas must be a list, and ready a count of at least its length");
+	if (list.len > PLUGIN_REPLICAS_MAX)
+		return err_set(diag, ERR_INVAL, "the result lists more than %d replicas",
+		    PLUGIN_REPLICAS_MAX);
+	readings = arena_array(arena, list.len, sizeof(*readings));
+	for (; n < list.len && read_reading(list.items[n], &readings[n]) &&
+	     !map_has(&ids, readings[n].id);
+	     n++)
+		IGNORE_RESULT(map_put(&ids, readings[n].id, &readings[n]));
+	map_fini(&ids);
+	if (n < list.len)
+		return err_set(diag, ERR_INVAL,
+		    "replica %zu has an invalid member, or the id of an earlier one", n + 1);
+	*ret = (struct plugin_cpu_counters){ readings, n, ready };
+	return OK;
 }

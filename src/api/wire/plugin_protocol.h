@@ -10,6 +10,9 @@ enum {
 	PLUGIN_INTERVAL_MAX_S = 15, /* A longer one would skip default scaling ticks. */
 	PLUGIN_BATCH_MAX = 500, /* Resources or queries in one request. */
 	PLUGIN_TEXT_MAX = 1000, /* Bytes kept of a reason, an error or a log line. */
+	/* These bound a result of `cpu_counters`. A Linux bridge has no more ports. */
+	PLUGIN_REPLICAS_MAX = 1024,
+	PLUGIN_REPLICA_ID_MAX = 128, /* Bytes. */
 };
 
 /* A response, or an item of its `results`. */
@@ -28,6 +31,18 @@ struct plugin_response {
 struct plugin_hello {
 	struct value methods; /* A list. */
 	uint64_t interval_ms;
+};
+
+/* The counters of one replica. The amounts are finite and not negative, and `limit` is positive. */
+struct plugin_reading {
+	struct str id;
+	double time_s, used_s, received_bytes, limit;
+};
+
+/* A result of `cpu_counters`. */
+struct plugin_cpu_counters {
+	struct plugin_reading *readings; /* Their IDs differ. */
+	size_t n, ready; /* `n` is at most `ready`. */
 };
 
 /* A line that a plugin has printed. Only later versions define requests and notifications. */
@@ -56,6 +71,11 @@ bool plugin_hello_has_method(const struct plugin_hello *hello, const char *metho
  * from `arena` and `response`. */
 struct plugin_response plugin_result(struct arena *arena, const struct plugin_response *response,
     size_t index, size_t n);
+
+/* Parses a result of `cpu_counters` into `arena`, and borrows the IDs from `result`. Returns
+ * ERR_INVAL if any part of it is malformed, or if it has too many replicas. */
+MUST_CHECK enum err plugin_parse_cpu_counters(struct arena *arena, struct value result,
+    struct plugin_cpu_counters *ret, struct diag *diag);
 
 /* Returns a copy of a text member of a result, as bounded and valid UTF-8. A member that is
  * absent, null or false yields "", and one of another type its JSON. */
