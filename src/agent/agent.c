@@ -9,6 +9,7 @@
 #include "agent/breaker/breakers.h"
 #include "agent/envoy/envoy.h"
 #include "agent/ingest/ingest.h"
+#include "agent/ingest/pod_meters.h"
 #include "agent/kubernetes/kubernetes.h"
 #include "agent/operator/operator.h"
 #include "agent/plugin/plugin.h"
@@ -46,6 +47,7 @@ struct agent {
 	struct polled_metrics *polled_metrics;
 	struct actuator *actuator;
 	struct agent_ingest *ingest;
+	struct pod_meters *pod_meters; /* NULL without host-root. */
 	struct agent_api *api;
 	struct envoy *envoy;
 	struct agent_sync *sync;
@@ -158,6 +160,8 @@ on_poll(void *data)
 	breakers_poll(agent->breakers);
 	envoy_poll(agent->envoy);
 	breakers_flush(agent->breakers);
+	/* This comes first, so that it can replace the heartbeat. */
+	agent_sync_report_pod_cpu(agent->sync, pod_meters_poll(agent->pod_meters, arena));
 	agent_sync_report(agent->sync, false);
 	agent_sync_report_samples(agent->sync,
 	    polled_metrics_collect(agent->polled_metrics, arena));
@@ -268,6 +272,7 @@ agent_open(struct agent *agent, const struct agent_config *config, struct diag *
 		e = agent_api_open(runtime, agent->state, agent->breakers, &agent->api, diag);
 	if (e != OK)
 		return e;
+	agent->pod_meters = pod_meters_new(runtime, agent->state);
 	agent->envoy = envoy_new(runtime, agent->state, agent->breakers, agent->ingest, agent->api);
 	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers, agent->actuator,
 	    on_state_changed, agent);
@@ -300,6 +305,7 @@ agent_close(struct agent *agent)
 	agent_sync_close(agent->sync);
 	envoy_free(agent->envoy);
 	agent_api_close(agent->api);
+	pod_meters_free(agent->pod_meters);
 	agent_ingest_close(agent->ingest);
 	actuator_close(agent->actuator);
 	polled_metrics_free(agent->polled_metrics);

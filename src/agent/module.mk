@@ -74,6 +74,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/ingest/ingest.c \
 	src/agent/ingest/ingest.h \
 	src/agent/ingest/internal.h \
+	src/agent/ingest/pod_meters.c \
+	src/agent/ingest/pod_meters.h \
 	src/agent/ingest/push_api.c \
 	src/agent/ingest/push_api.h \
 	src/agent/ingest/source_sums.c \

@@ -16,6 +16,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/exposition_parser.c \
 	src/metrics/collect/exposition_parser.h \
 	src/metrics/collect/sample_outcomes.def \
+	src/metrics/collect/host_pods.c \
+	src/metrics/collect/host_pods.h \
 	src/metrics/collect/internal.h \
 	src/metrics/collect/config_keys.h \
 	src/metrics/collect/mapping.c \
@@ -25,6 +27,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/otlp.c \
 	src/metrics/collect/otlp.h \
 	src/metrics/collect/otlp_json.c \
+	src/metrics/collect/pod_cgroup.c \
+	src/metrics/collect/pod_cgroup.h \
 	src/metrics/collect/procfs.c \
 	src/metrics/collect/procfs.h \
 	src/metrics/collect/push_receiver.c \

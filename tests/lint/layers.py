@@ -113,6 +113,7 @@ PUBLIC_HEADERS = {
         "metrics/window/metric_buckets.h",
         "metrics/window/cpu_meter.h",
         "metrics/collect/collect.h",
+        "metrics/collect/host_pods.h",
         "metrics/collect/mapping_match.h",
         "metrics/collect/config_keys.h",
         "metrics/collect/signal_types.def",

@@ -186,6 +186,9 @@ static const struct config_key agent_keys[] = {
 	    "value is the controllers' https URL, followed by ca=FILE and by token=FILE with a "
 	    "service account token for the audience " NODE_AGENT_AUDIENCE ".",
 	    .paths = http_service_paths),
+	KEY("host-root", PATH, host_root, "", 0, 0, "",
+	    "Detect a surge of CPU in this node's pods. The host's proc and sys/fs/cgroup are "
+	    "mounted below this directory, such as /host. Requires join-url."),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
 	    "Allow unencrypted traffic on non-loopback addresses."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
@@ -418,6 +421,9 @@ check_resources(const struct agent_config *config, struct diag *diag)
 static enum err
 check_id(const struct agent_config *config, struct diag *diag)
 {
+	if (agent_reads_host(config) && !agent_has_join_url(config))
+		return err_set(diag, ERR_INVAL,
+		    "host-root: requires join-url, because only a node agent may report pods");
 	if (!agent_has_join_url(config))
 		return check_name("id", config->id, diag);
 	if (config->id != NULL || config->join_token[0] != '\0' ||
@@ -529,6 +535,12 @@ bool
 agent_has_join_url(const struct agent_config *config)
 {
 	return config->join_url != NULL && config->join_url[0] != '\0';
+}
+
+bool
+agent_reads_host(const struct agent_config *config)
+{
+	return config->host_root != NULL && config->host_root[0] != '\0';
 }
 
 bool

@@ -44,6 +44,7 @@ struct agent_config {
 	bool kubernetes;
 	uint64_t observe_ms, hook_ms, controller_timeout_ms, disconnect_grace_ms;
 	struct value plugins; /* Parsed by plugins.h. */
+	const char *host_root; /* "" or NULL disables it. */
 };
 
 /* The key table and manual page of regent-agent, for config_load(). */
@@ -75,6 +76,9 @@ const char *agent_zone(const struct agent_config *config);
 
 /* Returns true if the agent enrolls with a service account token, which also determines its ID. */
 bool agent_has_join_url(const struct agent_config *config);
+
+/* Returns true if the agent reads the counters of its node's pods below host-root. */
+bool agent_reads_host(const struct agent_config *config);
 
 /* Returns true if the agent listens on pod-http-address. */
 bool agent_serves_pods(const struct agent_config *config);

@@ -1,4 +1,4 @@
-/* Parses cgroup v2 and /proc files. They are small and never wait for a disk,
+/* Parses cgroup and /proc files. They are small and never wait for a disk,
  * so they are read on the event loop. Only regular files are opened, so that a
  * FIFO in their place cannot block it. */
 #include <math.h>
@@ -15,8 +15,8 @@ enum {
 
 static const struct resource_usage unknown_usage = { -1, -1, -1, -1, -1, -1, -1, -1, -1, -1 };
 
-static enum err
-read_text(const char *dir, const char *name, struct buf *ret, struct diag *diag)
+enum err
+procfs_read_text(const char *dir, const char *name, struct buf *ret, struct diag *diag)
 {
 	char path[PROC_PATH_MAX];
 
@@ -52,11 +52,28 @@ number_after(struct buf *text, const char *prefix)
 	return -1;
 }
 
+enum err
+procfs_read_number(const char *dir, const char *name, const char *prefix, double *ret,
+    struct diag *diag)
+{
+	struct buf text = { 0 };
+	enum err e = procfs_read_text(dir, name, &text, diag);
+	double number = number_after(&text, prefix);
+
+	buf_fini(&text);
+	if (e != OK)
+		return e;
+	if (number < 0)
+		return err_set(diag, ERR_SYNTAX, "%s/%s: a number is missing", dir, name);
+	*ret = number;
+	return OK;
+}
+
 /* Reads pressure stall information ("some avg10=1.23 ...") as a fraction. */
 static double
 read_pressure(const char *dir, const char *name, struct buf *text)
 {
-	double percent = read_text(dir, name, text, NULL) == OK ?
+	double percent = procfs_read_text(dir, name, text, NULL) == OK ?
 	    number_after(text, "some avg10=") :
 	    -1;
 
@@ -72,7 +89,7 @@ cpus_online(void)
 static double
 memory_total(struct buf *text)
 {
-	double kib = read_text("/proc", "meminfo", text, NULL) == OK ?
+	double kib = procfs_read_text("/proc", "meminfo", text, NULL) == OK ?
 	    number_after(text, "MemTotal:") :
 	    -1;
 
@@ -87,7 +104,7 @@ read_cpu_max(const char *dir, struct buf *text)
 {
 	double quota, period;
 
-	if (read_text(dir, "cpu.max", text, NULL) == OK &&
+	if (procfs_read_text(dir, "cpu.max", text, NULL) == OK &&
 	    sscanf(buf_cstr(text), "%lf %lf", &quota, &period) == 2 && quota > 0 && period > 0)
 		return quota / period;
 	return cpus_online();
@@ -99,7 +116,7 @@ group_read_cgroup(const char *path, struct resource_usage *ret, struct diag *dia
 	struct resource_usage usage = unknown_usage;
 	struct buf text = { 0 };
 	double us;
-	enum err e = read_text(path, "cpu.stat", &text, diag);
+	enum err e = procfs_read_text(path, "cpu.stat", &text, diag);
 
 	if (e != OK)
 		goto out;
@@ -112,9 +129,9 @@ group_read_cgroup(const char *path, struct resource_usage *ret, struct diag *dia
 	usage.periods = number_after(&text, "nr_periods ");
 	usage.throttled = number_after(&text, "nr_throttled ");
 	usage.cpus = read_cpu_max(path, &text);
-	if (read_text(path, "memory.current", &text, NULL) == OK)
+	if (procfs_read_text(path, "memory.current", &text, NULL) == OK)
 		usage.memory = number_at(buf_cstr(&text));
-	if (read_text(path, "memory.max", &text, NULL) == OK)
+	if (procfs_read_text(path, "memory.max", &text, NULL) == OK)
 		usage.memory_max = number_at(buf_cstr(&text)); /* "max" yields -1. */
 	if (usage.memory_max <= 0)
 		usage.memory_max = memory_total(&text);
@@ -167,7 +184,7 @@ group_read_process(const char *pid_file, struct resource_usage *ret, struct diag
 		goto out;
 	}
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "/proc/%ld", pid));
-	e = read_text(dir, "stat", &text, diag);
+	e = procfs_read_text(dir, "stat", &text, diag);
 	if (e == OK)
 		e = parse_stat(&text, &usage, diag);
 	if (e != OK)
@@ -180,6 +197,48 @@ out:
 	return e;
 }
 
+/* An interface has the line "NAME: BYTES ...". Its name has neither a colon nor a space. */
+enum err
+procfs_read_received_bytes(const char *process, double *ret, struct diag *diag)
+{
+	struct buf text = { 0 };
+	enum err e = procfs_read_text(process, "net/dev", &text, diag);
+	double sum = 0;
+
+	for (const char *line = buf_cstr(&text); *line != '\0'; line += strcspn(line, "\n")) {
+		size_t len;
+
+		line += strspn(line, " \n");
+		len = strcspn(line, ":\n");
+		if (line[len] == ':' && !str_eq_c(str_from(line, len), "lo"))
+			sum += (double)strtoull(line + len + 1, NULL, 10);
+	}
+	buf_fini(&text);
+	if (e == OK)
+		*ret = sum;
+	return e;
+}
+
+/* The start time in `stat` would serve too, but reading that file waits while the process is in
+ * execve(), which a pod can prolong. */
+bool
+procfs_is_container_init(const char *process)
+{
+	struct buf text = { 0 };
+	const char *ids = procfs_read_text(process, "status", &text, NULL) == OK ?
+	    strstr(buf_cstr(&text), "\nNSpid:\t") :
+	    NULL;
+	bool is_init = false;
+
+	if (ids != NULL) {
+		ids += strlen("\nNSpid:\t");
+		is_init = str_starts_with(str_from_c(ids + strspn(ids, "0123456789")),
+		    STR("\t1\n"));
+	}
+	buf_fini(&text);
+	return is_init;
+}
+
 /* -- Machine -- */
 
 enum err
@@ -188,7 +247,7 @@ group_read_machine(struct resource_usage *ret, struct diag *diag)
 	struct resource_usage usage = unknown_usage;
 	struct buf text = { 0 };
 	double load, free_kib;
-	enum err e = read_text("/proc", "loadavg", &text, diag);
+	enum err e = procfs_read_text("/proc", "loadavg", &text, diag);
 
 	if (e != OK)
 		goto out;

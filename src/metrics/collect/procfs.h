@@ -26,3 +26,21 @@ MUST_CHECK enum err group_read_process(const char *pid_file, struct resource_usa
 /* Reads the machine's load average, memory and pressure. Returns ERR_NOTFOUND
  * or ERR_IO if /proc cannot be read. */
 MUST_CHECK enum err group_read_machine(struct resource_usage *ret, struct diag *diag);
+
+/* Replaces `ret` with the file `name` in `dir`. Fails like file_read_regular(), beyond 64 KiB with
+ * ERR_LIMIT. */
+MUST_CHECK enum err procfs_read_text(const char *dir, const char *name, struct buf *ret,
+    struct diag *diag);
+
+/* Reads the number after `prefix` at the start of a line. Fails like procfs_read_text(), and with
+ * ERR_SYNTAX if there is none. */
+MUST_CHECK enum err procfs_read_number(const char *dir, const char *name, const char *prefix,
+    double *ret, struct diag *diag);
+
+/* Reads the bytes that the network namespace of `process`, a directory /proc/PID, has received.
+ * Loopback is left out, since a sidecar would count each call twice. Fails like
+ * procfs_read_text(). */
+MUST_CHECK enum err procfs_read_received_bytes(const char *process, double *ret, struct diag *diag);
+
+/* Returns true if `process` is the first of a PID namespace directly below that of its /proc. */
+bool procfs_is_container_init(const char *process);

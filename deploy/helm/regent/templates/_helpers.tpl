@@ -206,7 +206,8 @@ and stop each of them at its next restart.
 {{- $image := printf "%s:%v" $all.image.repository ($all.image.tag | default $root.Chart.AppVersion) -}}
 {{- with $all.image.digest }}{{ $image = print $image "@" . }}{{ end -}}
 {{- $container := merge (dict "name" (index . 1) "image" $image "imagePullPolicy" $all.image.pullPolicy
-    "securityContext" $all.securityContext "resources" $values.resources "volumeMounts" $mounts
+    "securityContext" ($pod.container.securityContext | default $all.securityContext)
+    "resources" $values.resources "volumeMounts" $mounts
     "terminationMessagePolicy" "FallbackToLogsOnError") $pod.container -}}
 {{- with $values.extraEnv }}{{ $_ := set $container "env" (concat ($container.env | default list) .) }}{{ end -}}
 {{- $spec := dict "containers" (list $container) "volumes" $volumes "securityContext" $all.podSecurityContext

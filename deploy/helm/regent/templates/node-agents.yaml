@@ -2,6 +2,7 @@
 {{- $config := dict "http-tokens" "/secrets/tokens/tokens" "kubernetes-audience" "regent"
     "pod-http-address" (print .Values.listenAddress ":7422")
     "join-url" (printf "https://%s.%s.svc:7413 ca=/secrets/join/ca.crt token=/secrets/join/token" (include "regent.name" .) .Release.Namespace) -}}
+{{- if .Values.nodeAgents.cpuCounters }}{{ $_ := set $config "host-root" "/host" }}{{ end -}}
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.nodeAgents.config | toYaml }}
 {{- end }}
 
@@ -34,7 +35,17 @@ spec:
       sources:
       - serviceAccountToken: {audience: regent-enrollment, expirationSeconds: 600, path: token}
       - secret: {name: {{ include "regent.name" . }}-ca-certificate, items: [{key: ca.crt, path: ca.crt}]}
+  {{- if .Values.nodeAgents.cpuCounters }}
+  - {name: host-proc, hostPath: {path: /proc, type: Directory}}
+  - {name: host-cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
+  {{- end }}
 container:
+  {{- if .Values.nodeAgents.cpuCounters }}
+  # The host's /proc shows the environment and the files of each process with the reader's user and
+  # group ID. This ID is above those of images and accounts, and below 65536, so that it is also
+  # outside the ranges of user namespaces.
+  securityContext: {{ merge (dict "runAsUser" 64913 "runAsGroup" 64913) .Values.securityContext | toJson }}
+  {{- end }}
   command: [regent-agent, --config, /etc/regent/regent-agent.yaml]
   ports:
   - {name: http, containerPort: 7420}
@@ -43,6 +54,10 @@ container:
   - {name: state, mountPath: /var/lib/regent-agent}
   - {name: tmp, mountPath: /tmp}
   - {name: join, mountPath: /secrets/join, readOnly: true}
+  {{- if .Values.nodeAgents.cpuCounters }}
+  - {name: host-proc, mountPath: /host/proc, readOnly: true, recursiveReadOnly: IfPossible}
+  - {name: host-cgroup, mountPath: /host/sys/fs/cgroup, readOnly: true, recursiveReadOnly: IfPossible}
+  {{- end }}
 {{- end }}
 
 {{- if .Values.nodeAgents.enabled }}

@@ -3,6 +3,9 @@
 {{- if and $v.certificates.issuerRef (ne $v.certificates.provider "cert-manager") -}}
   {{- fail "certificates.issuerRef requires certificates.provider=cert-manager" -}}
 {{- end -}}
+{{- if and $v.nodeAgents.cpuCounters (not $v.nodeAgents.enabled) -}}
+  {{- fail "nodeAgents.cpuCounters requires nodeAgents.enabled=true" -}}
+{{- end -}}
 {{- if $v.controller.enabled -}}
   {{- if gt (include "regent.memberHosts" . | splitList " " | first | len) 122 -}}
     {{- fail "the controllers' DNS names would exceed 122 bytes: set a shorter fullnameOverride" -}}
