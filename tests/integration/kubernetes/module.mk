@@ -11,6 +11,7 @@ kubernetes_tests = \
 	tests/integration/kubernetes/test_kubelet.py \
 	tests/integration/kubernetes/test_metrics.py \
 	tests/integration/kubernetes/test_node_enrollment.py \
+	tests/integration/kubernetes/test_pod_cpu.py \
 	tests/integration/kubernetes/test_report.py \
 	tests/integration/kubernetes/test_service_accounts.py \
 	tests/integration/kubernetes/test_workloads.py

@@ -95,7 +95,7 @@ class Rig:
         except (OSError, AssertionError):
             return False
 
-    def agent(self, node, *options, ca=None):
+    def agent(self, node, *options, ca=None, controllers=None):
         """Starts a real agent as a new pod would, with an empty data directory."""
         name = secrets.token_hex(4)
         token = self.home / f"{name}.token"
@@ -103,7 +103,8 @@ class Rig:
         token.chmod(0o600)
         url = f"https://localhost:{self.port} ca={ca or self.ca} token={token}"
         options = ("--join-url", url, *options)
-        agent = Agent(self.fleet.home, name, "eu", self.fleet.endpoints(), options, hook=())
+        controllers = controllers or self.fleet.endpoints()
+        agent = Agent(self.fleet.home, name, "eu", controllers, options, hook=())
         del agent.argv[1:3]  # A node agent has no --id.
         self.fleet.agents[name] = agent
         return agent.start()
