@@ -10,7 +10,7 @@
  *      +-------------------------------+ +-----------------------------+ |
  *      |     after a minute                  they rise again             |
  *      +-----------------------------------------------------------------+
- *            after two minutes
+ *            after two minutes, or if the CPU rises again
  *
  * In ENDED, the stabilization window keeps only the size from before the burst.
  * The policy still decides how many replicas go. The functions are pure. */
