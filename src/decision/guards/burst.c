@@ -34,7 +34,7 @@ enter(struct burst *b, enum burst_phase phase, int64_t now_ns)
 		memset(b, 0, sizeof(*b));
 }
 
-void
+uint32_t
 burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct burst_rates *cpu,
     uint32_t from, int64_t now_ns)
 {
@@ -42,10 +42,13 @@ burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct 
 	bool has_surge = arrivals->surge > 0 || cpu->surge > 0;
 	bool is_high = has_surge || rates->recent >= b->end_rate;
 	bool is_low = !is_high && rates->recent >= 0;
+	uint32_t kept = 0;
 
 	if (b->phase != BURST_NONE &&
-	    now_ns - b->since_ns >= phases[b->phase].deadline_s * NS_PER_S)
+	    now_ns - b->since_ns >= phases[b->phase].deadline_s * NS_PER_S) {
+		kept = b->phase == BURST_HIGH && b->is_of_cpu ? b->from : 0;
 		enter(b, BURST_NONE, now_ns);
+	}
 	if (b->phase == BURST_NONE && has_surge) {
 		b->is_of_cpu = arrivals->surge == 0;
 		rates = b->is_of_cpu ? cpu : arrivals;
@@ -61,6 +64,7 @@ burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct 
 		b->from = 0;
 		enter(b, b->is_of_cpu && !has_surge ? BURST_NONE : BURST_HIGH, now_ns);
 	}
+	return b->phase == BURST_ENDED ? b->from : kept;
 }
 
 void
@@ -68,10 +72,4 @@ burst_note_scale_out(struct burst *b)
 {
 	if (b->phase == BURST_ENDED)
 		b->from = 0;
-}
-
-uint32_t
-burst_kept_replicas(const struct burst *b)
-{
-	return b->phase == BURST_ENDED && b->from != 0 ? b->from : UINT32_MAX;
 }

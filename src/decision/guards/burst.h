@@ -12,8 +12,9 @@
  *      +-----------------------------------------------------------------+
  *            after two minutes, or if the CPU rises again
  *
- * In ENDED, the stabilization window keeps only the size from before the burst.
- * The policy still decides how many replicas go. The functions are pure. */
+ * In ENDED, the stabilization window keeps only the size from before the burst. A doubling for CPU
+ * is a guess, so the window also forgets it after the minute in HIGH, when the ticks can measure
+ * the need. The policy still decides how many replicas go. The functions are pure. */
 #pragma once
 
 #include "base/base.h"
@@ -36,12 +37,10 @@ struct burst_rates {
 	double recent; /* The mean of the last ten seconds; negative if it is unknown. */
 };
 
-/* Advances the machine by one evaluation. If a surge begins, it may later return to `from`. */
-void burst_advance(struct burst *burst, const struct burst_rates *arrivals,
+/* Advances the machine by one evaluation. If a surge begins, it may later return to `from`.
+ * Returns the most replicas that the stabilization window may keep, or 0 if it may keep all. */
+uint32_t burst_advance(struct burst *burst, const struct burst_rates *arrivals,
     const struct burst_rates *cpu, uint32_t from, int64_t now_ns);
 
 /* Ends the early return, if one has begun: the need for more replicas has another cause. */
 void burst_note_scale_out(struct burst *burst);
-
-/* Returns the most replicas that the stabilization window may keep, or UINT32_MAX. */
-uint32_t burst_kept_replicas(const struct burst *burst);

@@ -53,12 +53,12 @@ static int64_t
 track_burst(const struct scale_input *in, struct scale_memory *m)
 {
 	const struct scale_settings *s = in->settings;
-
 	/* A window that the user has stated also applies to the replicas of a burst. */
-	burst_advance(&m->burst, &in->arrivals, &in->cpu,
+	uint32_t kept = burst_advance(&m->burst, &in->arrivals, &in->cpu,
 	    s->has_stated_stabilization ? 0 : in->desired, in->tick_ns);
-	if (rule_acts(CONTROL_RULE_BURST_RELEASE, burst_kept_replicas(&m->burst) != UINT32_MAX))
-		lower_recommendations(m, burst_kept_replicas(&m->burst));
+
+	if (rule_acts(CONTROL_RULE_BURST_RELEASE, kept != 0))
+		lower_recommendations(m, kept);
 	/* The metrics of a tick do not show all of a surge yet, and would undo its order. */
 	if (m->burst.phase == BURST_HIGH)
 		return S_TO_NS(MAX(s->scale_down_stabilization_s, s->window_s));

@@ -129,12 +129,12 @@ TEST(false_alarm_returns_the_replicas_and_pauses_for_ten_minutes)
 	fixture_fini(&w);
 }
 
-/* Without the end of the burst, the replicas stay for the stabilization of five minutes. */
+/* A stabilization that the user has stated keeps the replicas. */
 TEST(longer_false_alarm_pauses_for_longer)
 {
 	struct fixture w;
 
-	calm_target(&w, TARGET(CPU, ""));
+	calm_target(&w, SETTINGS("\"scale_down\": {\"stabilization\": \"5m\"}"));
 	assert_int_equal(surge(&w, 1, 0), 8);
 	assert_int_equal(run(&w, 280, USUAL, false), 8);
 	assert_int_equal(run(&w, 1700, USUAL, false), 4);
@@ -144,13 +144,14 @@ TEST(longer_false_alarm_pauses_for_longer)
 	fixture_fini(&w);
 }
 
-TEST(lasting_surge_is_followed_by_no_pause)
+TEST(lasting_surge_keeps_its_excess_for_a_minute_and_causes_no_pause)
 {
 	struct fixture w;
 
 	calm_target(&w, TARGET(CPU, ""));
 	assert_int_equal(surge(&w, 1, 0), 8);
-	assert_int_equal(run(&w, 75, 1.49 * USUAL, true), 8);
+	assert_int_equal(run(&w, 55, 1.49 * USUAL, true), 8);
+	assert_in_range(run(&w, 20, 1.49 * USUAL, true), 6, 7);
 	assert_int_equal(run(&w, 400, 1.49 * USUAL, false), 6);
 	assert_int_equal(surge(&w, 1, 0), 12);
 	fixture_fini(&w);
