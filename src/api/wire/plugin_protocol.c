@@ -1,7 +1,6 @@
 /* The parser of the plugin protocol (src/docs/reference/plugin.md). */
 #include "api/wire/plugin_protocol.h"
 
-#include "api/row/scaling_spec.h"
 #include "api/wire/wire.h"
 
 enum { QUOTED_MAX = 80 }; /* Bytes of an invalid line that an error shows. */
@@ -168,7 +167,7 @@ plugin_parse_cpu_counters(struct arena *arena, struct value result, struct plugi
 	struct map ids = { 0 };
 	size_t n = 0;
 
-	if (list.tag != VALUE_ARRAY || ready > SPEC_REPLICAS_MAX || list.len > ready)
+	if (list.tag != VALUE_ARRAY || ready > INT32_MAX || list.len > ready)
 		return err_set(diag, ERR_INVAL,
 		    "replicas must be a list, and ready a count of at least its length");
 	if (list.len > PLUGIN_REPLICAS_MAX)
