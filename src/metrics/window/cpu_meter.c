@@ -62,12 +62,6 @@ traffic_factor(const struct replica_cpu *r)
 	return r->bytes_per_s / fmax(r->usual_bytes_per_s, USUAL_BYTES_PER_S_MIN);
 }
 
-static bool
-has_traffic_risen(const struct replica_cpu *r)
-{
-	return traffic_factor(r) >= RISE_FACTOR && r->bytes_per_s > r->noise_bytes_per_s;
-}
-
 static double
 mean_cores(const struct cpu_interval *intervals, unsigned n)
 {
@@ -86,24 +80,30 @@ usual_age_s(const struct cpu_meter *m)
 	return m->last.time_s - (m->n_usual == 0 ? m->first_s : m->usual[m->n_usual - 1].start_s);
 }
 
+static double
+usual_bytes_quantile(const struct cpu_meter *m, double share)
+{
+	double bytes[CPU_USUAL_READINGS];
+
+	for (unsigned i = 0; i < m->n_usual; i++)
+		bytes[i] = m->usual[i].bytes_per_s;
+	return quantile(bytes, m->n_usual, share);
+}
+
 /* The usual values are medians, so that a job or a download within the minute does not count. */
 static void
 read_usual_load(const struct cpu_meter *m, struct replica_cpu *r)
 {
-	double cores[CPU_USUAL_READINGS], bytes[CPU_USUAL_READINGS], length_s = 0;
+	double cores[CPU_USUAL_READINGS], length_s = 0;
 
 	for (unsigned i = 0; i < m->n_usual; i++) {
 		cores[i] = m->usual[i].cores;
-		bytes[i] = m->usual[i].bytes_per_s;
 		length_s += m->usual[i].length_s;
 	}
 	if (length_s < USUAL_MIN_S)
 		return;
 	r->usual_cores = quantile(cores, m->n_usual, 0.5);
-	r->usual_bytes_per_s = quantile(bytes, m->n_usual, 0.5);
-	/* Twice the distance to the 90th percentile is 2.6 standard deviations. A few calls per
-	 * second exceed that in two consecutive seconds less than once an hour. */
-	r->noise_bytes_per_s = 2 * quantile(bytes, m->n_usual, 0.9) - r->usual_bytes_per_s;
+	r->usual_bytes_per_s = usual_bytes_quantile(m, 0.5);
 	r->usual_age_s = usual_age_s(m);
 }
 
@@ -114,22 +114,32 @@ cpu_meter_read(const struct cpu_meter *m)
 
 	if (m->n_recent >= SURGE_READINGS) {
 		r.cores = mean_cores(m->recent, SURGE_READINGS);
-		r.bytes_per_s = fmin(m->recent[0].bytes_per_s, m->recent[1].bytes_per_s);
+		r.bytes_per_s = ((double)m->recent[0].bytes_per_s + m->recent[1].bytes_per_s) / 2;
 	}
 	read_usual_load(m, &r);
 	return r;
+}
+
+/* Returns true if the traffic of each of the last two seconds has risen beyond chance. Only the
+ * start of a surge must pass this test: after a doubling, the rise per replica is half as large. */
+static bool
+has_traffic_risen(const struct cpu_meter *m, struct replica_cpu r)
+{
+	/* Twice the distance to the 90th percentile is 2.6 standard deviations. A few calls per
+	 * second exceed that in two consecutive seconds less than once an hour. */
+	double by_chance = 2 * usual_bytes_quantile(m, 0.9) - r.usual_bytes_per_s;
+
+	r.bytes_per_s = fmin(m->recent[0].bytes_per_s, m->recent[1].bytes_per_s);
+	return traffic_factor(&r) >= RISE_FACTOR && r.bytes_per_s > by_chance;
 }
 
 /* A new replica has no usual load, but the second doubling needs to know that it is full too. */
 static bool
 may_have_surge(const struct cpu_meter *m)
 {
-	struct replica_cpu r;
+	struct replica_cpu r = cpu_meter_read(m);
 
-	if (!m->is_full || usual_age_s(m) > USUAL_AGE_MAX_S)
-		return false;
-	r = cpu_meter_read(m);
-	return !has_usual_load(&r) || has_traffic_risen(&r);
+	return !has_usual_load(&r) || has_traffic_risen(m, r);
 }
 
 static void
@@ -146,6 +156,7 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	double length_s = now->time_s - m->last.time_s, used_s = now->used_s - m->last.used_s;
 	double bytes = now->received_bytes - m->last.received_bytes;
 	struct cpu_interval interval;
+	bool can_surge;
 
 	if (!m->has_reading || length_s < 0 || used_s < 0 || bytes < 0) {
 		*m = (struct cpu_meter){ .has_reading = true,
@@ -168,9 +179,10 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	push_interval(m->recent, &m->n_recent, CPU_RECENT_READINGS, interval);
 	m->is_full = m->n_recent >= SURGE_READINGS &&
 	    is_full(mean_cores(m->recent, SURGE_READINGS), request);
-	if (may_have_surge(m))
+	can_surge = m->is_full && usual_age_s(m) <= USUAL_AGE_MAX_S;
+	if (can_surge && may_have_surge(m))
 		m->follow_until_s = now->time_s + CPU_FOLLOW_S;
-	else
+	if (!can_surge || !cpu_meter_is_followed(m))
 		push_interval(m->usual, &m->n_usual, CPU_USUAL_READINGS, interval);
 }
 
@@ -192,7 +204,6 @@ static const struct {
 	{ offsetof(struct replica_cpu, recent_cores), 1 / CPU_LOAD_PER_CORE },
 	{ offsetof(struct replica_cpu, usual_cores), 1 / CPU_LOAD_PER_CORE },
 	{ offsetof(struct replica_cpu, usual_bytes_per_s), 1 },
-	{ offsetof(struct replica_cpu, noise_bytes_per_s), 1 },
 	{ offsetof(struct replica_cpu, usual_age_s), 1 },
 };
 
@@ -268,16 +279,14 @@ describe_full(const replica_list *full, const replica_list *known, double ready_
 		.bytes_per_s = MEDIAN(full, bytes_per_s, LOWER),
 		.request = MEDIAN(full, request, UPPER),
 		.usual_cores = MEDIAN(known, usual_cores, LOWER),
-		.usual_bytes_per_s = MEDIAN(known, usual_bytes_per_s, UPPER),
-		.noise_bytes_per_s = MEDIAN(known, noise_bytes_per_s, UPPER) };
+		.usual_bytes_per_s = MEDIAN(known, usual_bytes_per_s, UPPER) };
 	double explained_cores = traffic_factor(&typical) * typical.usual_cores;
 	/* By default, a rolling update takes a quarter of the pods away, and the others get a third
 	 * more. The replacements end that, so the traffic must have risen for them too. */
 	bool exceeds_order = traffic_factor(&typical) * ready_share >= RISE_FACTOR;
 
 	load->full = full->n;
-	load->is_surge = has_traffic_risen(&typical) && exceeds_order &&
-	    explained_cores >= EXPLAINED_SHARE * typical.cores;
+	load->is_surge = exceeds_order && explained_cores >= EXPLAINED_SHARE * typical.cores;
 	load->usage = whole(typical.cores * CPU_LOAD_PER_CORE);
 	load->request = whole(typical.request * CPU_LOAD_PER_CORE);
 	load->traffic_percent = whole(traffic_factor(&typical) * 100);

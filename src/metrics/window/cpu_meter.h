@@ -50,7 +50,6 @@ struct replica_cpu {
 	double cores, bytes_per_s; /* In the last two seconds. */
 	double recent_cores; /* In the last ten seconds. */
 	double usual_cores, usual_bytes_per_s;
-	double noise_bytes_per_s; /* The usual traffic rarely exceeds this. */
 	double usual_age_s; /* The time since the start of the period of the usual values. */
 	double request; /* The cores that count as 100%. A node does not report it. */
 };

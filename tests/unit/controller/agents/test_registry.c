@@ -313,7 +313,7 @@ static void
 report_pods(struct env *w, const char *agent, unsigned n)
 {
 	struct value_pair *pods = arena_array(w->arena, n + 1, sizeof(*pods));
-	struct value readings = json(w->arena, "[1, 2, 3, 4, 5, 6, 7]");
+	struct value readings = json(w->arena, "[1, 2, 3, 4, 5, 6]");
 	struct wire_report report = { .region = STR("eu"), .agent = str_from_c(agent) };
 
 	for (unsigned i = 0; i <= n; i++)

@@ -157,7 +157,6 @@ TEST(one_replica_cannot_explain_the_job_of_another)
 		.bytes_per_s = 1000,
 		.usual_cores = 0.7,
 		.usual_bytes_per_s = 1000,
-		.noise_bytes_per_s = 1100,
 		.usual_age_s = 60,
 		.request = 1 };
 	const struct replica_cpu forged = { .cores = 500,
@@ -182,6 +181,18 @@ TEST(new_replicas_count_toward_a_second_doubling)
 	assert_true(run(&f, 3, 1, 1.5).is_surge);
 	/* Cold replicas are full too, but the load no longer explains that. */
 	assert_false(run(&f, 2, 1, 1).is_surge);
+}
+
+TEST(second_doubling_needs_no_rise_beyond_chance)
+{
+	struct fleet f = { .n = 3 };
+
+	for (int s = 0; s < 90; s++)
+		run(&f, 1, USUAL, 0.6 + 0.2 * (s % 5));
+	assert_false(run(&f, 2, 1, 1.5).is_surge);
+	assert_true(run(&f, 5, 1, 3).is_surge);
+	f.n = 6;
+	assert_true(run(&f, 3, 1, 1.5).is_surge);
 }
 
 TEST(traffic_of_replicas_that_are_being_replaced_is_no_surge)
@@ -238,12 +249,16 @@ TEST(random_arrivals_of_few_calls_are_rarely_a_surge)
 
 	for (int s = 1; s <= HOURS * 3600; s++) {
 		double calls = 0;
+		bool was_followed;
 
 		for (; next_s < s; calls++) {
 			seed = seed * 6364136223846793005u + 1442695040888963407u;
 			next_s -= log((double)((seed >> 11) + 1) * 0x1p-53) / RATE;
 		}
-		n_alarms += run(&f, 1, fmin(USUAL * calls / RATE, 1), calls / RATE).is_surge;
+		/* The pause covers further alarms while the replica is followed. */
+		was_followed = count_followed(&f) != 0;
+		run(&f, 1, fmin(USUAL * calls / RATE, 1), calls / RATE);
+		n_alarms += !was_followed && count_followed(&f) != 0;
 	}
 	assert_in_range(n_alarms, 0, HOURS);
 }
@@ -261,13 +276,13 @@ TEST(restart_and_gap_are_no_surge)
 TEST(replica_survives_its_encoding)
 {
 	struct arena *arena = arena_new();
-	const struct replica_cpu replica = { 0.05, 9000, 0.04, 0.03, 3000, 3500, 60, 0 };
+	const struct replica_cpu replica = { 0.05, 9000, 0.04, 0.03, 3000, 60, 0 };
 	struct value value = replica_cpu_to_value(arena, &replica);
 	struct value *items = arena_memdup(arena, value.items, value.len * sizeof(*items));
 	struct replica_cpu back;
 
 	assert_true(replica_cpu_from_value(value, &back));
-	assert_true(fabs(back.cores - 0.05) < 1e-9 && back.noise_bytes_per_s == 3500);
+	assert_true(fabs(back.cores - 0.05) < 1e-9 && back.usual_age_s == 60);
 	assert_false(replica_cpu_from_value(value_array(items, value.len - 1), &back));
 	items[2] = value_int(-1);
 	assert_false(replica_cpu_from_value(value_array(items, value.len), &back));
