@@ -171,6 +171,16 @@ struct rate_limit {
 	bool counts_events; /* The limit depends on the size at the start of the period. */
 };
 
+static const struct rate_limit default_scale_out = { 4, 100, DEFAULT_PERIOD_S, true };
+
+static bool
+is_default_scale_out(const struct rate_limit *limit)
+{
+	return limit->replicas == default_scale_out.replicas &&
+	    limit->percent == default_scale_out.percent &&
+	    limit->period_s == default_scale_out.period_s;
+}
+
 static void
 direction_set(struct translation *t, const struct direction *d, const char *setting, struct value v)
 {
@@ -226,7 +236,7 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 	struct source_field select = source_get(rules, "selectPolicy");
 	const char *choice = source_text(select, "Max");
 	bool select_min = strcmp(choice, "Min") == 0, disabled = strcmp(choice, "Disabled") == 0;
-	struct rate_limit limit = { 4, 100, DEFAULT_PERIOD_S, d->up }; /* the HPA's scale-out */
+	struct rate_limit limit = default_scale_out;
 	uint32_t n = source_count(policies);
 
 	if (!source_matches("Max|Min|Disabled", choice))
@@ -239,11 +249,14 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 	if (n != 0)
 		limit = policies_read(d, policies, select_min);
 	else if (!d->up)
-		return limit; /* Neither limits scale-in by default. */
+		limit.counts_events = false; /* Neither limits scale-in by default. */
+	limit.counts_events &= !disabled;
+	/* The API server fills in the default policies, so they do not show that a user wants them. */
+	if (d->up ? is_default_scale_out(&limit) && !select_min : n == 0)
+		return limit;
 	direction_set(t, d, "replicas", value_int(limit.replicas));
 	direction_set(t, d, "percent", value_int(limit.percent));
 	direction_set(t, d, "period", duration_value(t->arena, limit.period_s * NS_PER_S));
-	limit.counts_events &= !disabled;
 	return limit;
 }
 
@@ -292,21 +305,15 @@ hpa_translate_behavior(struct translation *t, struct source_field behavior)
 
 	translation_set(t, "settings/emulate",
 	    value_string_c(source_has(behavior) ? "hpa" : "hpa_without_behavior"));
-	if (!source_has(behavior)) {
-		/* The size may double at every evaluation. */
-		translation_set(t, "settings/scale_up/percent", value_int(100));
-		translation_set(t, "settings/scale_up/period", duration_value(t->arena, NS_PER_S));
-		translation_set(t, "settings/scale_down/stabilization",
-		    duration_value(t->arena, DEFAULT_WINDOW_S * NS_PER_S));
+	if (!source_has(behavior))
 		return;
-	}
 	for (size_t i = 0; i < ARRAY_LEN(directions); i++) {
 		const struct direction *d = &directions[i];
 		struct source_field rules = source_get(behavior, d->field);
 		struct source_field window = source_get(rules, "stabilizationWindowSeconds");
 
 		windows_s[i] = source_integer(window, d->window_s, STABILIZATION_MAX_S);
-		if (source_has(window) || d->window_s != 0)
+		if (source_has(window))
 			direction_set(t, d, "stabilization",
 			    duration_value(t->arena, windows_s[i] * NS_PER_S));
 		limits[i] = rates_translate(t, d, rules);

@@ -2,6 +2,7 @@
  * them with their notes. */
 #include "cli/kubernetes/importer.h"
 
+#include "api/row/metric_entry.h"
 #include "cli/kubernetes/translation.h"
 #include "cli/kubernetes/yaml_output.h"
 #include "decision/pipeline/pipeline.h"
@@ -30,6 +31,12 @@ static const char common_differences[] =
     "  Regent keeps the size for a negative metric, and for a Value target without a ready pod\n"
     "  Regent undoes a manual scale-in, except to 0; use `regent target override`\n"
     "  Regent does not scale in around an open circuit that it enforces\n";
+
+static const char cpu_surge_advice[] =
+    "A target with a goal for CPU can answer a surge in seconds, unlike its HPA:\n"
+    "  delete `emulate` from its settings, as the comment above it says\n"
+    "  once for the cluster, set the chart's values nodeAgents.enabled and nodeAgents.cpuCounters\n"
+    "  see \"A surge of CPU\" in `regent help autoscaling`\n";
 
 static void
 scaled_job_refuse(struct translation *t, struct source_field object)
@@ -69,7 +76,7 @@ struct run {
 	struct map names, ignored_kinds; /* sets */
 	struct buf sections[ARRAY_LEN(result_kinds)];
 	size_t n_incomplete;
-	bool has_targets;
+	bool has_targets, has_cpu_goal;
 };
 
 /* One object on its way through the import. */
@@ -271,6 +278,31 @@ notes_write(const struct item *item, bool errors, struct buf *messages, struct b
 	buf_fini(&line);
 }
 
+static bool
+has_cpu_goal(const struct item *item)
+{
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; metric_entry_at(wire_get(item->spec, "metrics"), i, &entry); i++)
+		if (metric_entry_is_cpu_goal(&entry))
+			return true;
+	return false;
+}
+
+/* Returns the comment that names the settings which keep a target from answering a surge. */
+static const char *
+surge_comment(const struct importer *importer, const struct item *item)
+{
+	struct scale_settings settings;
+	const char *stabilization = importer->as_targets ? " and settings.scale_up.stabilization" :
+							   " and settings.scaleUp.stabilization";
+
+	policy_scale_settings(NULL, item->key, item->spec, &settings);
+	return arena_printf(item->t.arena,
+	    "To answer a surge of CPU in seconds, delete settings.emulate%s.",
+	    settings.scale_up_stabilization_s != 0 ? stabilization : "");
+}
+
 static void
 item_write(struct run *run, const struct item *item)
 {
@@ -285,6 +317,10 @@ item_write(struct run *run, const struct item *item)
 	yaml_output_add_comment(str_from_c(arena_printf(arena, "Imported from %s.", item->title)),
 	    indent, out);
 	notes_write(item, false, &importer->messages, out, indent);
+	if (has_cpu_goal(item)) {
+		yaml_output_add_comment(str_from_c(surge_comment(importer, item)), indent, out);
+		run->has_cpu_goal = true;
+	}
 	yaml_output_add(importer->as_targets ? OBJECT(arena, { key, item->spec }) : item->resource,
 	    indent, out);
 	map_put(&run->origins, str_from_c(key), (char *)item->title);
@@ -341,6 +377,8 @@ summary_write(const struct run *run)
 
 	if (run->has_targets)
 		buf_add_c(out, common_differences);
+	if (run->has_cpu_goal)
+		buf_add_c(out, cpu_surge_advice);
 	while ((entry = map_next(&run->ignored_kinds, &cursor)) != NULL)
 		buf_printf(out, "%s" STR_FMT, n++ == 0 ? "ignored other kinds: " : ", ",
 		    STR_ARG(entry->key));

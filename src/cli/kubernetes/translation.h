@@ -83,7 +83,8 @@ void translation_add_metric(struct translation *t, struct metric_draft *draft);
 /* Translates a HorizontalPodAutoscaler of any API version. */
 void hpa_translate(struct translation *t, struct source_field object);
 
-/* Translates an HPA's `behavior`, with the HPA's defaults for what is absent. */
+/* Translates an HPA's `behavior`. The setting `emulate` stands for the HPA's defaults, so that none
+ * of them remains once a user deletes it. */
 void hpa_translate_behavior(struct translation *t, struct source_field behavior);
 
 /* Translates a KEDA ScaledObject. */

@@ -389,12 +389,40 @@ object_is_self_tuning(const struct object *object)
 	    value_defined(value_get(object->spec, value_string_c("slo")));
 }
 
+/* Sets the HPA's defaults where they are not Regent's own. `regent import` leaves them out, so that
+ * deleting `emulate` is all that a target needs to answer a surge. */
+static void
+set_hpa_defaults(struct scale_settings *s, int64_t emulate)
+{
+	/* Without a `behavior`, the size may double at every evaluation. */
+	s->up_replicas = emulate == SCALE_EMULATE_HPA ? 4 : 0;
+	s->up_percent = 100;
+	s->up_period_s = emulate == SCALE_EMULATE_HPA ? 15 : 1;
+	s->scale_down_stabilization_s = 300;
+}
+
+/* Applies `n` layers in their order. The one whose `emulate` is in effect also counts as stating
+ * the HPA's defaults, so that a bundle's settings for all targets cannot change an imported one. */
+static void
+apply_scale_layers(struct scale_settings *s, const struct setting_layer *const *layers, size_t n)
+{
+	struct scale_settings stated = { .emulate = -1 };
+	size_t emulating = n;
+
+	while (emulating > 0 && stated.emulate < 0)
+		scale_settings_apply(&stated, layers[--emulating]);
+	for (size_t i = 0; i < n; i++) {
+		if (i == emulating && stated.emulate > SCALE_EMULATE_OFF)
+			set_hpa_defaults(s, stated.emulate);
+		scale_settings_apply(s, layers[i]);
+	}
+}
+
 void
 object_scale_settings(struct object *object, struct scale_settings *ret)
 {
-	const struct setting_layer *layers[SETTING_LAYERS];
+	const struct setting_layer *layers[SETTING_LAYERS + 1];
 	int64_t default_s;
-	size_t i;
 
 	scale_settings_init(ret);
 	/* The forecast has its own headroom, and each scale-in is checked. */
@@ -402,9 +430,8 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 						    ret->scale_down_stabilization_s;
 	ret->scale_down_stabilization_s = -1;
 	layers_get(object, ROW_TARGET, layers);
-	for (i = 0; i < SETTING_LAYERS; i++)
-		scale_settings_apply(ret, layers[i]);
-	scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
+	layers[SETTING_LAYERS] = read_spec_layer(object, ROW_TARGET);
+	apply_scale_layers(ret, layers, ARRAY_LEN(layers));
 	ret->has_stated_stabilization = ret->scale_down_stabilization_s >= 0;
 	if (!ret->has_stated_stabilization)
 		ret->scale_down_stabilization_s = default_s;

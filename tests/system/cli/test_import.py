@@ -14,14 +14,13 @@ from harness.rolling_update import assert_steady_in_rolling_update
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 TOP = pathlib.Path(SOURCE)
 MANIFESTS = TOP / "tests/fuzz/corpus/import"
-HPA_UP = {"percent": 100, "replicas": 4, "period": "15s"}
-HPA_DEFAULTS = {"emulate": "hpa", "scale_down": {"stabilization": "5m"}, "scale_up": HPA_UP}
-NO_SCALE_IN = {**HPA_DEFAULTS, "scale_down": {"stabilization": "5m", "select": "disabled"}}
-NO_BEHAVIOR = {
-    "emulate": "hpa_without_behavior",
-    "scale_down": {"stabilization": "5m"},
-    "scale_up": {"percent": 100, "period": "1s"},
-}
+NO_SCALE_IN = {"emulate": "hpa", "scale_down": {"select": "disabled"}}
+NO_BEHAVIOR = {"emulate": "hpa_without_behavior"}
+# The API server adds these to every `behavior` that has no policies for scale-out.
+DEFAULT_POLICIES = [
+    {"type": "Pods", "value": 4, "periodSeconds": 15},
+    {"type": "Percent", "value": 100, "periodSeconds": 15},
+]
 CPU = {"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}}
 
 
@@ -148,7 +147,6 @@ def test_hpa_with_every_metric_type():
                 "period": "30s",
             },
             "scaleDown": {
-                "stabilization": "5m",
                 "select": "max",
                 "percent": 0,
                 "replicas": 1,
@@ -173,6 +171,48 @@ def test_hpa_defaults():
     assert recommendation(spec, 3, cpu_avg=1.6) == 6
 
 
+@pytest.mark.parametrize(
+    "behavior, stated",
+    [
+        ({}, {}),
+        ({"scaleUp": {"policies": DEFAULT_POLICIES}}, {"scale_up": {"select": "max"}}),
+        (
+            {"scaleUp": {"policies": DEFAULT_POLICIES, "selectPolicy": "Min"}},
+            {"scale_up": {"select": "min", "replicas": 4, "percent": 100, "period": "15s"}},
+        ),
+        (
+            {"scaleUp": {"policies": DEFAULT_POLICIES[:1]}},
+            {"scale_up": {"select": "max", "replicas": 4, "percent": 0, "period": "15s"}},
+        ),
+        (
+            {"scaleDown": {"stabilizationWindowSeconds": 300}},
+            {"scale_down": {"stabilization": "5m"}},
+        ),
+    ],
+)
+def test_only_what_a_user_has_stated_outlasts_emulate(behavior, stated):
+    assert target_spec(hpa(behavior=behavior))["settings"] == {"emulate": "hpa", **stated}
+
+
+@pytest.mark.parametrize(
+    "source, step",
+    [
+        (hpa(), "delete settings.emulate."),
+        (scaled_object(CPU), "delete settings.emulate."),
+        (
+            hpa(behavior={"scaleUp": {"stabilizationWindowSeconds": 30}}),
+            "delete settings.emulate and settings.scaleUp.stabilization.",
+        ),
+        (scaled_object({**CPU, "type": "memory"}), None),
+        (scaled_object({**CPU, "metadata": {"value": "50", "containerName": "app"}}), None),
+    ],
+)
+def test_step_to_a_surge_is_named_for_a_goal_for_cpu(source, step):
+    result = regent("import", "-f", "-", stdin=yaml.safe_dump(source))
+    assert step is None or step in result.stdout.replace("\n#", "")
+    assert ("surge" in result.stdout) == ("nodeAgents.cpuCounters" in result.stderr) == bool(step)
+
+
 def test_v1_annotations_in_a_typed_list():
     (resource,), notes = run_import(manifest("list.json"))
     assert resource["spec"]["metrics"] == [
@@ -180,7 +220,6 @@ def test_v1_annotations_in_a_typed_list():
     ]
     assert resource["spec"]["settings"] == {
         "emulate": "hpa",
-        "scaleUp": HPA_UP,
         "scaleDown": {"stabilization": "0s"},
     }
     assert "[0].pods.extra" in notes
@@ -215,7 +254,7 @@ def test_scaled_object():
         "scale_to_zero": True,
         "fallback_replicas": 3,
         "fallback_delay": "1m",
-        "scale_up": {**HPA_UP, "tolerance": 5},
+        "scale_up": {"tolerance": 5},
         "scale_to_zero_delay": "90s",
         "schedule": [
             {"time_zone": "Asia/Tokyo", "days": ["fri"], "from": "22:00", "to": "06:15", "min": 8}

@@ -63,7 +63,7 @@ set_field(struct fixture *w, const char *name, const char *json)
 
 #define EMULATED \
 	"\"min\": 1, \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 1}], " \
-	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"scale_up\": {\"percent\": 100}}"
+	"\"settings\": {\"emulate\": \"hpa_without_behavior\"}"
 
 /* Only the emulated HPA may go from 1 to 4 replicas at this rate limit. */
 TEST(hpa_is_not_emulated_for_an_slo_or_another_policy)
