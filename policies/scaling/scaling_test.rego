@@ -293,3 +293,50 @@ test_stated_tolerance_applies_to_arrivals if {
 	settings := {"scale_up": {"tolerance": 150}, "scale_down": {"tolerance": 10}}
 	desired({"concurrency": 4, "settings": settings}, calls, arriving(280, {})) == 7
 }
+
+# Ten replicas request half a core each, and use `share` of it. The late average is still `cpu_avg`.
+cpu_surge(share, more) := object.union(
+	{"cpu_surge": {
+		"ready_replicas": 10, "full_replicas": 9, "traffic_factor": 2.94,
+		"cpu_avg": share, "cpu_usage": share / 2,
+	}},
+	more,
+)
+
+calm_cpu := {"cpu_avg": 0.7, "cpu_usage": 0.35, "memory_avg": 0.7}
+
+for_cpu_surge(entry, share, more) := desired({"metrics": [entry]}, calm_cpu, cpu_surge(share, more))
+
+test_cpu_surge_doubles_the_ready_replicas if {
+	for_cpu_surge(cpu, 1, {}) == 20
+	for_cpu_surge({"resource": "cpu", "average": 0.35}, 1, {}) == 20
+	for_cpu_surge(cpu, 1, {"current_replicas": 20, "ready_replicas": 10}) == 20
+}
+
+test_cpu_surge_more_than_doubles_with_spare_cpu if {
+	for_cpu_surge(cpu, 1.75, {}) == 25
+	for_cpu_surge({"resource": "cpu", "average": 0.35}, 1.75, {}) == 25
+}
+
+test_cpu_surge_must_exceed_a_goal_above_the_request if {
+	spec := {"metrics": [{"resource": "cpu", "utilization": 150}]}
+	desired(spec, {"cpu_avg": 1.5}, cpu_surge(1, {})) == 10
+	desired(spec, {"cpu_avg": 1.5}, cpu_surge(1.6, {})) == 10
+	desired(spec, {"cpu_avg": 1.5}, cpu_surge(2, {})) == 20
+}
+
+test_headroom_multiplies_the_cpu_of_a_surge_but_not_the_doubling if {
+	for_cpu_surge(cpu, 1, {"rules": {"headroom": 1.2}}) == 20
+	for_cpu_surge(cpu, 1, {"rules": {"headroom": 1.75}}) == 25
+}
+
+test_cpu_surge_needs_a_goal_for_the_cpu_of_whole_replicas if {
+	for_cpu_surge({"resource": "memory", "utilization": 70}, 1, {}) == 10
+	container := {"metrics": [object.union(cpu, {"container": "app"})]}
+	desired(container, {"cpu_avg.app": 0.7}, cpu_surge(1, {})) == 10
+}
+
+test_cause_of_a_cpu_surge_has_its_evidence if {
+	cause := scaling.cause with input as target({"metrics": [cpu]}, calm_cpu, cpu_surge(1, {}))
+	cause == "9 of 10 ready replicas are at 100% CPU with 2.9 times their usual traffic, so the next step is 20 replicas"
+}
