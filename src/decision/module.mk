@@ -222,6 +222,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/target/anomaly.c \
 	src/decision/target/hourly_baseline.c \
 	src/decision/target/internal.h \
+	src/decision/target/missed_surge.c \
 	src/decision/target/observe_sample.c \
 	src/decision/target/reaction.c \
 	src/decision/target/reason.c \

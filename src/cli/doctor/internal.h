@@ -99,6 +99,9 @@ void doctor_check_nodes(struct doctor *doctor, struct value cluster);
 /* Returns true if the agent in this row of "agent list" is sending reports. */
 bool doctor_agent_is_reporting(struct value row);
 
+/* Returns true if a reporting agent of the region reads the CPU counters of its node's pods. */
+bool doctor_has_node_counters(const struct doctor *doctor, struct str region);
+
 /* Asks the agent on this host, or the one at --agent, for its own status. */
 void doctor_check_local_agent(struct doctor *doctor);
 

@@ -118,6 +118,34 @@ doctor_agent_is_reporting(struct value row)
 	return !heard.stopped && heard.last_seen_ms < NODE_UNREACHED_S * 1000;
 }
 
+static bool
+reads_source(struct value row, const char *name)
+{
+	struct value sources = show_value_at(row, "liveness.node.sources");
+
+	for (uint32_t i = 0; sources.tag == VALUE_ARRAY && i < sources.len; i++) {
+		struct node_check source;
+
+		node_check_read(sources.items[i], &source);
+		if (source.error.len == 0 && str_eq_c(source.name, name))
+			return true;
+	}
+	return false;
+}
+
+bool
+doctor_has_node_counters(const struct doctor *doctor, struct str region)
+{
+	for (uint32_t i = 0; i < doctor->agents.len; i++) {
+		struct value row = doctor->agents.items[i];
+
+		if (str_eq(wire_str_or(row, "region", STR("")), region) &&
+		    doctor_agent_is_reporting(row) && reads_source(row, "host-root"))
+			return true;
+	}
+	return false;
+}
+
 static void
 check_agents(struct doctor *doctor, struct worst *worst)
 {

@@ -7,6 +7,7 @@
 #include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 #include "base/region_key.h"
+#include "base/region_key.h"
 #include "cli/admin/capacity_notice.h"
 #include "cli/doctor/internal.h"
 #include "storage/state/state.h"
@@ -310,9 +311,13 @@ static void
 add_reaction(struct doctor *doctor, struct str key, struct value explained)
 {
 	struct value reaction = show_value_at(explained, "now.reaction");
-	struct str summary = wire_str_or(reaction, "summary", STR(""));
-	struct str advice = wire_str_or(reaction, "advice", STR(""));
+	struct value faster = wire_get(reaction, "with_node_counters");
+	struct str summary, advice;
 
+	if (value_defined(faster) && doctor_has_node_counters(doctor, region_key_region(key)))
+		reaction = faster;
+	summary = wire_str_or(reaction, "summary", STR(""));
+	advice = wire_str_or(reaction, "advice", STR(""));
 	if (summary.len == 0)
 		return;
 	doctor_ok(doctor, SECTION_SCALING, STR_FMT " " STR_FMT, STR_ARG(key), STR_ARG(summary));

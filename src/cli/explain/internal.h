@@ -39,6 +39,8 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(limit, ANY, OPTIONAL, "trace line of the limiting guard") \
 	FIELD(limit_since, I64, OPTIONAL, "when it began to limit the count") \
 	FIELD(limit_until, I64, OPTIONAL, "when it will end") \
+	FIELD(missed_cpu_surge, ANY, OPTIONAL, "latest surge that the target could not answer") \
+	FIELD(surges_paused_until, I64, OPTIONAL, "end of the pause after a false alarm") \
 	FIELD(missing_metrics, ANY, OPTIONAL, "expected metrics that are unusable") \
 	FIELD(size, STR, OPTIONAL, "basis of the desired count") \
 	FIELD(requested, ANY, OPTIONAL, "replicas that the platform was asked for") \

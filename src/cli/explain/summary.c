@@ -6,6 +6,16 @@
 
 enum { LINE_BYTES_MAX = 500, RULE_LINES_MAX = 6 };
 
+#define MISSED_SURGE(FIELD) \
+	FIELD(time, I64, OPTIONAL, "when it began") \
+	FIELD(ready_replicas, ANY, OPTIONAL, "at that time") \
+	FIELD(full_replicas, ANY, OPTIONAL, "those that were out of CPU") \
+	FIELD(cpu_avg, ANY, OPTIONAL, "their CPU, as a fraction of the request") \
+	FIELD(traffic_factor, ANY, OPTIONAL, "their traffic, as a multiple of the usual") \
+	FIELD(proposed, ANY, OPTIONAL, "the policy's size for it, within the maximum") \
+	FIELD(advice, ANY, OPTIONAL, "the change that lets the target answer a surge")
+WIRE_STRUCT(missed_surge, MISSED_SURGE)
+
 struct summary {
 	const struct explanation *result;
 	struct evaluation now;
@@ -279,6 +289,33 @@ add_limit(struct summary *s, const struct row_target *target)
 }
 
 static void
+add_surges(struct summary *s, const struct row_target *target)
+{
+	struct missed_surge surge;
+
+	missed_surge_read(s->now.missed_cpu_surge, &surge);
+	if (surge.time != 0) {
+		show_time(value_int(surge.time), &s->line);
+		add_duration(&s->line, " (", s->now_ns - surge.time, " ago): ");
+		add_field(&s->line, "", surge.full_replicas, " of ");
+		add_field(&s->line, "", surge.ready_replicas, " ready replicas were at ");
+		buf_printf(&s->line, "%.0f%% CPU with %.1f times their usual traffic, and ",
+		    100 * value_to_double(surge.cpu_avg), value_to_double(surge.traffic_factor));
+		add_field(&s->line, "the policy would have asked for ", surge.proposed,
+		    target->spec.mode == ROW_OBSERVE ? " at once in enforce mode" : " at once");
+		add_field(&s->line, ". ", surge.advice, " to allow that.");
+	}
+	end_topic(s, "Surge:");
+	if (s->now.surges_paused_until != 0) {
+		buf_add_c(&s->line,
+		    "after a false alarm, surges of CPU and of gauges wait for a tick until ");
+		show_time(value_int(s->now.surges_paused_until), &s->line);
+		add_duration(&s->line, " (", s->now.surges_paused_until - s->now_ns, " left)");
+	}
+	end_topic(s, "Surge:");
+}
+
+static void
 summarize_target(struct summary *s)
 {
 	struct row_target target;
@@ -288,6 +325,7 @@ summarize_target(struct summary *s)
 	unknown_values_write(&row_target_table, target.raw, s->out);
 	add_reason(s, &target);
 	add_limit(s, &target);
+	add_surges(s, &target);
 	explain_rule_lines(s->now.rule_results, s->rule_lines_max, s->out);
 	if (value_defined(s->now.input))
 		add_metrics(s);

@@ -251,7 +251,7 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 	else if (!d->up)
 		limit.counts_events = false; /* Neither limits scale-in by default. */
 	limit.counts_events &= !disabled;
-	/* The API server fills in the default policies, so they do not show that a user wants them. */
+	/* The API server fills in the default policies, so they show no intent of a user. */
 	if (d->up ? is_default_scale_out(&limit) && !select_min : n == 0)
 		return limit;
 	direction_set(t, d, "replicas", value_int(limit.replicas));

@@ -437,6 +437,8 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 	    { "failure", ok ? VALUE_UNDEF : value_string_c(tick_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) }, { "reason", reason },
 	    { "headline", headline }, { "reaction", wire_get(result->explanation, "reaction") },
+	    { "missed_cpu_surge", wire_get(result->explanation, "missed_cpu_surge") },
+	    { "surges_paused_until", wire_get(result->explanation, "surges_paused_until") },
 	    { "rule_results", explain_rule_results(arena, &result->rules, true) },
 	    { "scheduled_min", value_get(result->explanation, value_string_c("scheduled_min")) },
 	    { "scheduled_max", value_get(result->explanation, value_string_c("scheduled_max")) },

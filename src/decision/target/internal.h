@@ -20,8 +20,14 @@ void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
  * Advances `own`, which may be NULL. */
 struct observe_sample target_observe_sample(struct target_ctx *target,
     const struct scale_decision *decision, struct own_size *own);
-/* Returns {summary, advice} on how fast the target reacts to a surge. Call it after deciding. */
+/* Returns {summary, advice} on how fast the target reacts to a surge. If node agents that read the
+ * CPU counters would change that, `with_node_counters` has another such pair. Call it after
+ * deciding. */
 struct value target_reaction(const struct target_ctx *d);
+/* Returns the fields of input.cpu_surge for `surge`, with {time, proposed, advice}, if only the
+ * target's mode or its settings have kept that surge from adding replicas. Otherwise returns
+ * undefined. Call it after deciding. */
+struct value target_missed_surge(const struct target_ctx *d, const struct cpu_load_report *surge);
 
 /* Reasons (reason.c) */
 

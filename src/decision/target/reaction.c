@@ -15,6 +15,7 @@ enum {
 
 #define COUNT_ARRIVALS \
 	"Let an agent count the calls as they arrive, from HAProxy, Envoy or a library's middleware"
+#define CHART_VALUES "the chart's values nodeAgents.enabled and nodeAgents.cpuCounters"
 #define STATE_CONCURRENCY "State `concurrency`, or a `per_replica` for request_rate"
 
 struct reaction {
@@ -30,6 +31,18 @@ static int64_t
 tick_delay_s(const struct target_ctx *d)
 {
 	return d->in.period_ns / NS_PER_S + d->settings.scale_up_stabilization_s;
+}
+
+static int
+rounded_s(int64_t seconds)
+{
+	return (int)(seconds + 2) / 5 * 5;
+}
+
+static bool
+has_surge_pause(const struct target_ctx *d)
+{
+	return d->in.tick_ns < d->memory->pause.until_ns;
 }
 
 /* The windows get the samples of a scrape or an export spread over each second, which hides their
@@ -144,18 +157,65 @@ for_gauge(const struct target_ctx *d, const struct window_freshness *freshness, 
 		r.advice = "Let an agent get it as a gauge, every second";
 		return r;
 	}
-	if (is_prompt(&samples) && obstacle == NULL)
+	if (is_prompt(&samples) && obstacle == NULL && !has_surge_pause(d))
 		return (struct reaction){ .seconds = 2 * samples.interval_s + EVENT_S,
 			.cause = "it waits for a tick only if it was 0 within a minute, "
-				 "or for 30 minutes after a scale-in" };
+				 "or after a false alarm" };
 	r = from_window(d, &samples, false);
-	r.advice = obstacle != NULL ? obstacle : "With a sample every second, it takes about 5 s";
+	r.advice = obstacle;
+	if (obstacle == NULL && !is_prompt(&samples))
+		r.advice = "With a sample every second, it takes about 5 s";
+	return r;
+}
+
+/* Returns true if the metric comes from Kubernetes or from the actuator's plugin. */
+static bool
+is_measured_by_platform(const struct target_ctx *d, struct str name)
+{
+	for (size_t i = 0; i < d->samples.n; i++)
+		if (str_eq(d->samples.items[i].name, name))
+			return d->samples.items[i].source == METRIC_FROM_RESOURCE;
+	return false;
+}
+
+/* Returns the reaction to CPU that the platform measures, given the one at a tick. A calm target
+ * reports no counters, so the controller cannot tell whether a plugin has them. */
+static struct reaction
+for_platform_cpu(const struct target_ctx *d, const struct metric_entry *entry,
+    struct reaction at_tick, bool has_node_counters)
+{
+	struct arena *arena = d->object.arena;
+	const char *obstacle = target_surge_obstacle(d, false);
+	bool has_plugin = d->object.target->spec.actuator.plugin.len != 0;
+	struct reaction r = at_tick;
+
+	if (!metric_entry_is_cpu_goal(entry))
+		obstacle = "Add a goal for the CPU of whole replicas, without `container`";
+	r.advice = obstacle;
+	if (!has_plugin && !has_node_counters) {
+		r.advice = obstacle == NULL ?
+		    "Set " CHART_VALUES :
+		    arena_printf(arena, "%s, and set " CHART_VALUES, obstacle);
+		if (obstacle == NULL)
+			r.cause = "the platform reports an average, unless node agents read the "
+				  "pods' CPU counters";
+	} else if (obstacle == NULL && !has_surge_pause(d)) {
+		r.seconds = 2 + EVENT_S;
+		r.cause = arena_printf(arena,
+		    "replicas double if their traffic exhausts their CPU, but it takes %d s %s",
+		    rounded_s(at_tick.seconds),
+		    has_plugin ? "unless the plugin reads CPU counters, as Docker's does" :
+				 "for pods with hostNetwork");
+	} else if (obstacle != NULL && has_plugin) {
+		r.advice = arena_printf(arena,
+		    "%s, if the plugin reads CPU counters as Docker's does", obstacle);
+	}
 	return r;
 }
 
 static struct reaction
 for_goal(const struct target_ctx *d, const struct window_freshness *freshness,
-    const struct metric_entry *entry, struct str name)
+    const struct metric_entry *entry, struct str name, bool has_node_counters)
 {
 	bool is_cpu = str_eq_c(entry->resource, "cpu") || str_eq_c(name, "cpu_avg");
 	size_t measure = str_eq_c(name, "memory_avg") ? MEASURE_MEMORY : MEASURE_CALLS;
@@ -168,6 +228,8 @@ for_goal(const struct target_ctx *d, const struct window_freshness *freshness,
 	r.advice = "If it serves calls, add a `per_replica` for request_rate, "
 		   "with calls that an agent counts as they arrive";
 	r.takes_steps = is_cpu;
+	if (str_eq_c(entry->resource, "cpu") && is_measured_by_platform(d, name))
+		return for_platform_cpu(d, entry, r, has_node_counters);
 	return r;
 }
 
@@ -182,7 +244,7 @@ consider(const struct target_ctx *d, struct str name, struct reaction r, struct 
 }
 
 static struct reaction
-find_fastest(const struct target_ctx *d)
+find_fastest(const struct target_ctx *d, bool has_node_counters)
 {
 	const struct object *object = &d->object;
 	const struct row_target_spec *spec = &object->target->spec;
@@ -204,7 +266,8 @@ find_fastest(const struct target_ctx *d)
 
 		if (metric_entry_has_target(&entry) && !entry.running &&
 		    !(is_sized_by_calls && str_eq(name, rate)))
-			consider(d, name, for_goal(d, &freshness, &entry, name), &best);
+			consider(d, name, for_goal(d, &freshness, &entry, name, has_node_counters),
+			    &best);
 	}
 	if (is_sized_by_calls && best.takes_steps)
 		best.advice = calls.advice;
@@ -220,12 +283,45 @@ describe(const struct target_ctx *d, const char *summary, const char *advice)
 	    { "advice", wire_text_c(advice) });
 }
 
+/* Returns the clause that ends a summary while the pause lasts, or "". */
+static const char *
+describe_pause(const struct target_ctx *d)
+{
+	char until[RFC3339_MAX];
+
+	if (!has_surge_pause(d))
+		return "";
+	clock_format_rfc3339(d->memory->pause.until_ns / NS_PER_S * NS_PER_S, until);
+	return arena_printf(d->object.arena,
+	    "; after a false alarm, surges of CPU and of gauges wait for a tick until %s", until);
+}
+
+static struct value
+describe_fastest(const struct target_ctx *d, bool has_node_counters)
+{
+	const struct scale_settings *s = &d->settings;
+	struct reaction r = find_fastest(d, has_node_counters);
+
+	if (r.cause == NULL)
+		return describe(d, "has no metric now that would show a surge", NULL);
+	if (r.advice == NULL && (s->up_replicas != 0 || s->up_percent != 0)) {
+		r.takes_steps = true;
+		r.advice = "Remove the rate limit in the setting scale_up";
+	}
+	return describe(d,
+	    arena_printf(d->object.arena, "%s to a surge of " STR_FMT " in about %d s%s%s: %s%s",
+		d->in.observe ? "would, in enforce mode, react" : "reacts", STR_ARG(r.metric),
+		rounded_s(r.seconds), r.omits_interval ? " plus its source's interval" : "",
+		r.takes_steps ? ", and may need several steps" : "", r.cause, describe_pause(d)),
+	    r.advice);
+}
+
 struct value
 target_reaction(const struct target_ctx *d)
 {
 	const struct row_target_spec *spec = &d->object.target->spec;
 	const struct scale_settings *s = &d->settings;
-	struct reaction r;
+	struct value plain, with_counters;
 
 	if (spec->min == spec->max && s->schedule.n == 0)
 		return describe(d, "does not react to a surge, because its size is fixed", NULL);
@@ -242,17 +338,11 @@ target_reaction(const struct target_ctx *d)
 	if (!scaling_spec_states_capacity(spec))
 		return describe(d, "may not react to a surge until calls suffer",
 		    STATE_CONCURRENCY);
-	r = find_fastest(d);
-	if (r.cause == NULL)
-		return describe(d, "has no metric now that would show a surge", NULL);
-	if (r.advice == NULL && (s->up_replicas != 0 || s->up_percent != 0)) {
-		r.takes_steps = true;
-		r.advice = "Remove the rate limit in the setting scale_up";
-	}
-	return describe(d,
-	    arena_printf(d->object.arena, "%s to a surge of " STR_FMT " in about %d s%s%s: %s",
-		d->in.observe ? "would, in enforce mode, react" : "reacts", STR_ARG(r.metric),
-		(int)(r.seconds + 2) / 5 * 5, r.omits_interval ? " plus its source's interval" : "",
-		r.takes_steps ? ", and may need several steps" : "", r.cause),
-	    r.advice);
+	/* The caller chooses between the two, because it knows the status of the node agents. */
+	plain = describe_fastest(d, false);
+	with_counters = describe_fastest(d, true);
+	if (value_eq(plain, with_counters))
+		return plain;
+	return value_object_with(d->object.arena, plain, value_string_c("with_node_counters"),
+	    with_counters);
 }

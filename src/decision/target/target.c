@@ -390,6 +390,19 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 		ret->spec.slo_ms = 0;
 }
 
+static struct value
+explain(struct target_ctx *d, const struct scale_decision *decision,
+    const struct pipeline_observed *observed)
+{
+	int64_t paused_until_ns = d->memory->pause.until_ns;
+
+	return value_merge(d->object.arena, target_explanation(d, decision),
+	    OBJECT(d->object.arena, { "reaction", target_reaction(d) },
+		{ "missed_cpu_surge", target_missed_surge(d, &observed->cpu_surge) },
+		{ "surges_paused_until",
+		    paused_until_ns > d->in.tick_ns ? value_int(paused_until_ns) : VALUE_UNDEF }));
+}
+
 void
 pipeline_target(const struct tick *tick, struct value row, const struct pipeline_observed *observed,
     struct arena *arena, struct tick_result *ret)
@@ -451,7 +464,6 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
 	if (tick->explain)
-		ret->explanation = value_object_with(arena, target_explanation(&d, &decision),
-		    value_string_c("reaction"), target_reaction(&d));
+		ret->explanation = explain(&d, &decision, observed);
 	object_fini(&d.object);
 }
