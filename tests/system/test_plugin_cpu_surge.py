@@ -11,7 +11,7 @@ from harness.fleet import wait_until, write
 # gives its CPU and its traffic. The average for the tick stays at the goal.
 PLUGIN = """import collections, json, sys
 USUAL_READINGS = 8
-LOADS = {"surge": (1, 9000), "job": (1, 3000), "no-goal": (1, 9000), "invalid": (1, 9000)}
+LOADS = collections.defaultdict(lambda: (1, 9000), job=(1, 3000))
 sizes, readings = collections.defaultdict(lambda: 3), collections.Counter()
 
 def counters(name):
@@ -41,7 +41,14 @@ for request in map(json.loads, sys.stdin):
 """
 GOAL = {"resource": "cpu", "utilization": 70}
 OTHER_GOAL = {"name": "jobs", "per_replica": 1, "plugin": {"name": "fake", "metric": "depth"}}
-TARGETS = {"job": GOAL, "invalid": GOAL, "no-goal": OTHER_GOAL, "surge": GOAL}
+TARGETS = {
+    "job": {},
+    "invalid": {},
+    "no-goal": {"metrics": [OTHER_GOAL]},
+    "observed": {"mode": "observe"},
+    "imported": {"settings": {"emulate": "hpa"}},
+    "surge": {},
+}
 READINGS = 14  # The load has then been high for six requests, of which a surge needs two.
 
 
@@ -51,9 +58,9 @@ class Site:
         command = [sys.executable, "-S", write(folder, "plugin.py", PLUGIN), self.log]
         config = json.dumps({"plugins": [{"name": "fake", "command": command}]})
         self.agent = fleet.agent("n1", "eu", "--config", write(folder, "agent.yaml", config))
-        for name, entry in TARGETS.items():
+        for name, fields in TARGETS.items():
             actuator = {"agent": "n1", "plugin": "fake", "resource": name}
-            spec = {"min": 3, "max": 20, "metrics": [entry], "actuator": actuator}
+            spec = {"min": 3, "max": 20, "metrics": [GOAL], "actuator": actuator, **fields}
             fleet.regent_json("target", "put", self.key(name), "-", stdin=json.dumps(spec))
 
     @staticmethod
@@ -100,3 +107,22 @@ def test_target_without_a_goal_for_cpu_is_not_polled(site):
 def test_invalid_result_is_ignored_and_logged_once(site):
     assert site.readings("invalid") >= READINGS and site.desired("invalid") == 3
     assert site.agent.log_text().count("replica 2 has an invalid member, or the id") == 1
+
+
+@pytest.mark.parametrize(
+    "name, end", [("observed", " in enforce mode\n"), ("imported", ". Remove the setting emulate")]
+)
+def test_explain_shows_the_surge_that_a_target_could_not_answer(site, name, end):
+    line = "100% CPU with 3.0 times their usual traffic, and the policy would have asked for 6"
+    wait_until(lambda: f"{line} at once{end}" in site.explain(name), 30, lambda: site.explain(name))
+    now = site.fleet.regent_json("explain", "target", site.key(name))["now"]
+    assert now["missed_cpu_surge"]["proposed"] == 6 and site.desired(name) == 3
+    assert "Surge:" not in site.explain("surge")
+
+
+def test_doctor_names_the_time_and_the_step(site):
+    checks = site.fleet.regent("doctor", "--json").json()["checks"]
+    found = {row["summary"].split()[0]: row for row in checks if "to a surge" in row["summary"]}
+    assert "in about 5 s" in found[site.key("job")]["summary"]
+    assert "in about 35 s" in found[site.key("imported")]["summary"]
+    assert "Remove the setting emulate" in found[site.key("imported")]["remedy"]

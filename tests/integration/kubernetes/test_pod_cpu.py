@@ -144,6 +144,11 @@ def test_surge_doubles_the_replicas_before_the_metrics_api_shows_it(surging):
     assert "in a surge, 2 of 2 ready replicas" in surging.web.explain()
 
 
+def test_doctor_counts_on_the_counters_of_the_node_agents(surging):
+    reaction = f"{surging.victim.key} reacts to a surge of cpu_avg in about 5 s"
+    assert reaction in surging.rig.fleet.regent("doctor").out
+
+
 def test_node_cannot_report_the_pods_of_another(surging):
     surging.rig.fleet.wait_ticks("scale", 2)
     assert surging.victim.size() == 2, surging.victim.explain()

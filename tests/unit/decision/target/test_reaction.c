@@ -21,13 +21,12 @@ static void
 observe(struct fixture *w, int64_t milli)
 {
 	int64_t n = fixture_int(w->row, "desired");
+	struct value sample = OBJECT(w->arena, { "source", value_int(METRIC_FROM_RESOURCE) },
+	    { "sum", value_int(milli) }, { "pods", value_int(n) },
+	    { "requests", value_int(1000 * n) });
 	struct buf bytes = { 0 };
 
-	value_to_msgpack(OBJECT(w->arena,
-			     { "cpu_avg",
-				 OBJECT(w->arena, { "source", value_int(METRIC_FROM_RESOURCE) },
-				     { "sum", value_int(milli) }, { "pods", value_int(n) },
-				     { "requests", value_int(1000 * n) }) }),
+	value_to_msgpack(OBJECT(w->arena, { "cpu_avg", sample }, { "cpu_avg.app", sample }),
 	    &bytes);
 	w->observed = (struct pipeline_observed){ .known = true,
 		.replicas = (uint32_t)n,
@@ -175,6 +174,8 @@ TEST(estimate_is_fast_only_with_counters_and_without_an_obstacle)
 	} cases[] = {
 		{ SETTINGS(""), SLOW, "Set the chart's values", FAST, NO_ADVICE },
 		{ SETTINGS(EMULATE), SLOW, "emulate, and set the chart's", SLOW, "emulate." },
+		{ TARGET(CPU ", \"container\": \"app\"", ""), SLOW, "`container`, and set", SLOW,
+		    "`container`." },
 		{ TARGET(CPU, PLUGIN), FAST, "40 s unless the plugin reads", NULL, NULL },
 		{ TARGET(CPU, PLUGIN ", \"settings\": {" EMULATE "}"), SLOW,
 		    "emulate, if the plugin", NULL, NULL },
