@@ -7,7 +7,6 @@
 #include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
 #include "base/region_key.h"
-#include "base/region_key.h"
 #include "cli/admin/capacity_notice.h"
 #include "cli/doctor/internal.h"
 #include "storage/state/state.h"

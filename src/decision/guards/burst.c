@@ -59,8 +59,9 @@ burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct 
 	    now_ns - b->since_ns >= RECENT_S * NS_PER_S) {
 		enter(b, BURST_ENDED, now_ns);
 	} else if (b->phase == BURST_ENDED && is_high) {
-		/* Bursts that keep coming would each have to wait for new replicas. Those of CPU are
-		 * paused, and must not make the first one after the pause count as a repetition. */
+		/* Bursts that keep coming would each have to wait for new replicas. Those of CPU
+		 * are paused, and must not make the first one after the pause count as a
+		 * repetition. */
 		b->from = 0;
 		enter(b, b->is_of_cpu && !has_surge ? BURST_NONE : BURST_HIGH, now_ns);
 	}

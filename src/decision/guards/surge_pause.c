@@ -8,8 +8,8 @@
 
 enum {
 	PAUSE_MIN_S = 600, /* Ten times the minute in which a burst ends. */
-	/* The pause is this many times as long as the needless replicas ran, so repeated false alarms
-	 * hold them for at most a seventh of the time. */
+	/* The pause is this many times as long as the needless replicas ran, so repeated false
+	 * alarms hold them for at most a seventh of the time. */
 	PAUSE_FACTOR = 6,
 	/* A burst stays in the metrics for this long, and the stabilization follows. Replicas that
 	 * have outlasted both were needed. */

@@ -8,12 +8,12 @@ enum {
 	SURGE_READINGS = 2,
 	/* A shorter period could be the idle time before a balancer finds a new replica. */
 	USUAL_MIN_S = 30,
-	/* The usual values outlast a surge for this long, so that they still serve a second doubling
-	 * after a start-up of four minutes. */
+	/* The usual values outlast a surge for this long, so that they still serve a second
+	 * doubling after a start-up of four minutes. */
 	USUAL_AGE_MAX_S = 360,
 	INTERVAL_MAX_S = 5, /* A longer interval does not describe the last seconds. */
-	/* About one packet. If an idle replica's CPU were divided by fewer bytes, the DNS query of a
-	 * job would explain any use. */
+	/* About one packet. If an idle replica's CPU were divided by fewer bytes, the DNS query of
+	 * a job would explain any use. */
 	USUAL_BYTES_PER_S_MIN = 100,
 };
 /* The scheduler grants a quota every 100 ms, so a shorter interval has an error of over a fifth. */
