@@ -18,7 +18,7 @@ enum {
 	SEARCH_CGROUPS_MAX = 2048, /* A host has a few hundred outside its pods. */
 	SEARCH_RETRY_POLLS = 10,
 	KUBELETS_MAX = 16, /* Only the nodes of a test cluster share a tree. */
-	SCAN_MS_MAX = 50, /* Per poll, in case the processes are slow to read. */
+	SCAN_MS_MAX = 50, /* Of CPU time per poll, since a pod can make its paths long. */
 	SCAN_PAUSE_FACTOR = 3, /* Of the polls that the last scan took. */
 	/* The longest wait for a pod in which no process is found. The reader's own pod is one,
 	 * since a cgroup namespace hides its name. */
@@ -295,9 +295,9 @@ start_scan(struct host_pods *host)
 static void
 continue_scan(struct host_pods *host)
 {
-	int64_t end_ns = clock_mono_ns() + SCAN_MS_MAX * NS_PER_MS;
+	int64_t end_ns = clock_thread_ns() + SCAN_MS_MAX * NS_PER_MS;
 
-	for (unsigned i = 0; i < HOST_PROCESSES_PER_POLL && clock_mono_ns() < end_ns; i++) {
+	for (unsigned i = 0; i < HOST_PROCESSES_PER_POLL && clock_thread_ns() < end_ns; i++) {
 		const struct dirent *entry = readdir(host->scan);
 		uint64_t pid;
 

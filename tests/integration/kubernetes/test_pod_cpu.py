@@ -10,7 +10,7 @@ import threading
 import time
 
 import pytest
-from harness.fleet import wait_until
+from harness.fleet import assert_always, wait_until
 from harness.tcp_proxy import UPSTREAM
 from hpa_states import create_pod
 from test_node_enrollment import Rig, wait_registered
@@ -150,8 +150,8 @@ def test_doctor_counts_on_the_counters_of_the_node_agents(surging):
 
 
 def test_node_cannot_report_the_pods_of_another(surging):
-    surging.rig.fleet.wait_ticks("scale", 2)
-    assert surging.victim.size() == 2, surging.victim.explain()
+    """Both nodes have reported the same surge since the same moment."""
+    assert_always(lambda: surging.victim.size() == 2, 5, "the victim keeps its size")
 
 
 def test_pods_without_a_node_agent_scale_at_the_tick(surging):
