@@ -14,6 +14,7 @@ fuzzers = \
 	tests/fuzz/fuzz_glob \
 	tests/fuzz/fuzz_graphql \
 	tests/fuzz/fuzz_grpc \
+	tests/fuzz/fuzz_host_pods \
 	tests/fuzz/fuzz_http_framing \
 	tests/fuzz/fuzz_import \
 	tests/fuzz/fuzz_plugin_discovery \
@@ -103,6 +104,9 @@ tests_fuzz_fuzz_grpc_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_history_SOURCES = tests/fuzz/fuzz_history.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_history_LDADD = $(STORAGE_LIBS)
 tests_fuzz_fuzz_history_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_host_pods_SOURCES = tests/fuzz/fuzz_host_pods.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_host_pods_LDADD = $(METRICS_LIBS)
+tests_fuzz_fuzz_host_pods_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_http_framing_SOURCES = tests/fuzz/fuzz_http_framing.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_http_framing_LDADD = $(NET_LIBS)
 tests_fuzz_fuzz_http_framing_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

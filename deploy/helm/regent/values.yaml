@@ -186,7 +186,7 @@ prometheusRule:
   labels: {}
 
 # These satisfy the Pod Security Standard `restricted`. On OpenShift, set the three
-# IDs to null.
+# IDs to null. With nodeAgents.cpuCounters, the node agents have their own user and group ID.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

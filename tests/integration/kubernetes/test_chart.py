@@ -108,6 +108,7 @@ def test_chart_passes_lint_and_renders_deterministically(args):
             "nodeAgents.enabled=true",
             "controller.enabled=true",
         ),
+        ("nodeAgents.cpuCounters=true", "nodeAgents.enabled"),
         ("controller.remoteRegions={default}", "remoteRegions"),
     ],
 )
@@ -181,6 +182,24 @@ def test_node_agents_need_one_value_and_mount_no_key():
     assert "tokenreviews" in text and "tokenreviews" not in template()
     closed = template("--set", "nodeAgents.enabled=true,nodeAgents.config.pod-http-address=")
     assert "7422" in text and "7422" not in closed
+
+
+def test_cpu_counters_add_only_two_read_only_mounts_and_a_user_id():
+    before = parse(template("--set", "nodeAgents.enabled=true"))
+    after = parse(template("--set", "nodeAgents.enabled=true,nodeAgents.cpuCounters=true"))
+    (daemon_set,) = (manifest["spec"] for manifest in after if manifest not in before)
+    root = config_of(daemon_set, "regent-agent.yaml")["host-root"]
+    pod = daemon_set["template"]["spec"]
+    (container,) = pod["containers"]
+    paths = {v["name"]: v["hostPath"]["path"] for v in pod["volumes"] if "hostPath" in v}
+    mounts = [mount for mount in container["volumeMounts"] if mount["name"] in paths]
+    assert sorted(paths.values()) == ["/proc", "/sys/fs/cgroup"] and len(mounts) == 2
+    assert all(m["readOnly"] and m["mountPath"] == root + paths[m["name"]] for m in mounts)
+    for key in "runAsUser", "runAsGroup":
+        assert container["securityContext"].pop(key) == 64913
+    pod["volumes"] = [volume for volume in pod["volumes"] if volume["name"] not in paths]
+    container["volumeMounts"] = [m for m in container["volumeMounts"] if m not in mounts]
+    assert pod == specs(before, "DaemonSet")["regent-node-agent"]["template"]["spec"]
 
 
 def test_default_image_is_the_dockerfiles():

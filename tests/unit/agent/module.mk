@@ -16,6 +16,7 @@ agent_tests = \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
 	tests/unit/agent/ingest/test_exporter_samples \
+	tests/unit/agent/ingest/test_pod_meters \
 	tests/unit/agent/ingest/test_push_api \
 	tests/unit/agent/kubernetes/test_convert \
 	tests/unit/agent/kubernetes/test_informer \
@@ -85,6 +86,9 @@ tests_unit_agent_envoy_test_rtds_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_ingest_test_collectors_SOURCES = tests/unit/agent/ingest/test_collectors.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_ingest_test_collectors_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_ingest_test_pod_meters_SOURCES = tests/unit/agent/ingest/test_pod_meters.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_ingest_test_pod_meters_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_ingest_test_push_api_SOURCES = tests/unit/agent/ingest/test_push_api.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_ingest_test_push_api_LDADD = $(AGENT_LIBS) $(TEST_LIBS)

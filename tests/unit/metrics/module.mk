@@ -2,6 +2,7 @@ metrics_tests = \
 	tests/unit/metrics/collect/test_resource_usage \
 	tests/unit/metrics/collect/test_counter_trend \
 	tests/unit/metrics/collect/test_exposition_parser \
+	tests/unit/metrics/collect/test_host_pods \
 	tests/unit/metrics/collect/test_mapping \
 	tests/unit/metrics/collect/test_otlp \
 	tests/unit/metrics/collect/test_remote_write \
@@ -56,6 +57,7 @@ tests_unit_metrics_collect_test_scrape_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TE
 tests_unit_metrics_collect_test_collectors_SOURCES = tests/unit/metrics/collect/test_collectors.c \
 	tests/unit/metrics/collect/fixture.c
 tests_unit_metrics_collect_test_collectors_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_metrics_collect_test_host_pods_LDADD = $(METRICS_LIBS) $(TEST_LIBS)
 tests_unit_metrics_collect_test_statsd_SOURCES = tests/unit/metrics/collect/test_statsd.c \
 	tests/unit/metrics/collect/fixture.c
 tests_unit_metrics_collect_test_statsd_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
