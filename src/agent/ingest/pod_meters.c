@@ -13,7 +13,7 @@
 enum {
 	/* While no pod is full, the reports take the place of an idle agent's heartbeats. */
 	CALM_REPORT_POLLS = 3,
-	/* A meter outlasts the search for another process of its pod, after a container's restart. */
+	/* A meter outlasts the search for another process of its pod, as after a restart. */
 	UNREAD_POLLS_MAX = 60,
 };
 

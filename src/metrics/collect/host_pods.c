@@ -105,7 +105,7 @@ list_children(struct host_pods *host, const char *path, size_t n_max, path_list 
 	closedir(dir);
 }
 
-/* Searches breadth first, so that a limit cuts off only what lies deeper than a kubelet's cgroup. */
+/* Searches breadth first, because a limit must cut off only what lies deeper than a kubelet. */
 static void
 find_kubelets(struct host_pods *host)
 {
