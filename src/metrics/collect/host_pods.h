@@ -12,7 +12,7 @@
 
 enum {
 	HOST_PODS_MAX = 1024, /* Four times the most that managed clusters allow on a node. */
-	/* Per poll. A process takes about 15 microseconds, and most nodes have fewer. */
+	/* Per poll. A process takes about 25 microseconds, and most nodes have fewer. */
 	HOST_PROCESSES_PER_POLL = 1000,
 };
 
