@@ -11,7 +11,7 @@
 #define SOURCE_NAME "host-root"
 
 enum {
-	/* While no pod is full, the reports take the place of an idle agent's heartbeats. */
+	/* While no pod is urgent, the reports take the place of an idle agent's heartbeats. */
 	CALM_REPORT_POLLS = 3,
 	/* A meter outlasts the search for another process of its pod, as after a restart. */
 	UNREAD_POLLS_MAX = 60,
@@ -94,9 +94,9 @@ on_reading(void *arg, const struct pod_reading *reading)
 
 typedef VEC(struct value_pair) pod_list;
 
-/* Appends the followed pods that are full, or those that are not. */
+/* Appends the followed pods that are urgent, or those that are not. */
 static void
-list_followed(const struct pod_meters *meters, bool is_full, struct arena *arena, pod_list *out)
+list_followed(const struct pod_meters *meters, bool is_urgent, struct arena *arena, pod_list *out)
 {
 	struct map_entry *entry;
 
@@ -105,7 +105,7 @@ list_followed(const struct pod_meters *meters, bool is_full, struct arena *arena
 		struct replica_cpu replica;
 
 		if (pod->read_at != meters->now || !cpu_meter_is_followed(&pod->meter) ||
-		    pod->meter.is_full != is_full)
+		    cpu_meter_is_urgent(&pod->meter) != is_urgent)
 			continue;
 		if (out->n == LIMIT_POD_CPU_PODS) {
 			limit_reached(LIMIT_ID_POD_CPU_PODS);

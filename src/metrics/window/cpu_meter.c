@@ -192,6 +192,14 @@ cpu_meter_is_followed(const struct cpu_meter *m)
 	return m->n_recent >= SURGE_READINGS && m->last.time_s < m->follow_until_s;
 }
 
+bool
+cpu_meter_is_urgent(const struct cpu_meter *m)
+{
+	struct replica_cpu r = cpu_meter_read(m);
+
+	return m->is_full && has_usual_load(&r) && traffic_factor(&r) >= RISE_FACTOR;
+}
+
 /* Encoding */
 
 /* The members of the encoded array, in whole units. */

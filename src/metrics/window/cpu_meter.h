@@ -62,6 +62,10 @@ void cpu_meter_add(struct cpu_meter *meter, const struct cpu_counters *counters,
  * tell. Only such a replica is worth reporting. */
 bool cpu_meter_is_followed(const struct cpu_meter *meter);
 
+/* Returns true if a followed replica is out of CPU, with more than its usual traffic. Only then
+ * does a delay of its report delay a doubling. */
+bool cpu_meter_is_urgent(const struct cpu_meter *meter);
+
 /* Returns the state of a followed replica, without its `request`. */
 struct replica_cpu cpu_meter_read(const struct cpu_meter *meter);
 
@@ -76,6 +80,7 @@ bool replica_cpu_from_value(struct value from, struct replica_cpu *ret);
  * no replica knows its usual load.
  *
  * A replica that is not listed counts as calm, and all amounts are medians. A minority of the
- * replicas can therefore neither cause a surge nor set its size, whatever their meters report. */
+ * replicas can therefore neither make the others count as full nor set the size, whatever their
+ * meters report. It can supply the usual load only while the others are too new to know theirs. */
 struct wire_cpu_load cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n,
     size_t n_ready, size_t n_ordered);

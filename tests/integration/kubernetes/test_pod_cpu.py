@@ -139,6 +139,7 @@ def test_calm_node_sends_only_what_an_idle_agent_does(site):
     assert 0 < with_key <= 1.25 * without_key
 
 
+@pytest.mark.main_path
 def test_surge_doubles_the_replicas_before_the_metrics_api_shows_it(surging):
     assert surging.web.size() == 4
     assert "in a surge, 2 of 2 ready replicas" in surging.web.explain()

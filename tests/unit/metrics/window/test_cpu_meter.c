@@ -231,9 +231,13 @@ TEST(replica_that_is_always_above_its_request_falls_silent)
 {
 	struct fleet f = { .n = 1 };
 
-	run(&f, 600, 3, 1);
+	for (int s = 0; s < 600; s++) {
+		run(&f, 1, 3, 1);
+		assert_false(cpu_meter_is_urgent(&f.meters[0]));
+	}
 	assert_int_equal(count_followed(&f), 0);
 	assert_true(run(&f, 2, 9, 3).is_surge);
+	assert_true(cpu_meter_is_urgent(&f.meters[0]));
 	run(&f, 600, 9, 3);
 	assert_int_equal(count_followed(&f), 0);
 }
