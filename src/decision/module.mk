@@ -214,6 +214,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/trace_agent.c \
 	src/decision/sim/trace_model.c \
 	src/decision/sim/trace_run.c \
+	src/decision/sim/worker_counters.c \
 	src/decision/sim/worker_cpu.c \
 	src/decision/sim/worker_fleet.c \
 	src/decision/sim/worker_metrics.c \

@@ -1,6 +1,8 @@
 /* Internal interfaces of the simulator. A run is single-threaded. */
 #pragma once
 
+#include <math.h>
+
 #include "decision/driver/driver.h"
 #include "decision/sim/sim.h"
 #include "metrics/window/metric_buckets.h"
@@ -49,6 +51,7 @@ struct sim_ctx {
 	/* As in struct pipeline_observed. */
 	struct str samples;
 	int64_t samples_ns;
+	struct cpu_load_report cpu_load;
 	bool is_rolling;
 };
 
@@ -87,11 +90,12 @@ double event_load_factor(const struct sim_event *event, double at_s);
 /* Returns the scenario's offered load at `at_s`, in calls per second. */
 double scenario_load_at(const struct sim_scenario *scenario, double at_s);
 
-/* Returns true if `at_s` is within the event. */
+/* Returns true if `at_s` is within the event, and within one of its pulses if it has any. */
 static inline bool
 event_is_active(const struct sim_event *event, double at_s)
 {
-	return at_s >= event->from_s && at_s < event->to_s;
+	return at_s >= event->from_s && at_s < event->to_s &&
+	    (event->pulse_s == 0 || fmod(at_s - event->from_s, event->every_s) < event->pulse_s);
 }
 
 /* The replicas of the worker model (worker_fleet.c) */
@@ -111,6 +115,7 @@ struct worker_fleet {
 	VEC(struct replica_group) groups; /* Those that start or serve, oldest first. */
 	VEC(struct replica_group) removed; /* Those that drain. */
 	unsigned existing, ready, draining; /* `existing` includes the other two. */
+	unsigned ordered; /* The size that the platform has been asked for. */
 	bool is_rolling;
 	uint64_t last_id;
 	unsigned
@@ -129,8 +134,8 @@ double worker_fleet_coldness(const struct worker_fleet *fleet, const struct repl
 /* Returns the speed of a ready group, as a share of that of warm replicas. */
 double worker_fleet_speed(const struct worker_fleet *fleet, const struct replica_group *group);
 
-/* The worker model (worker_model.c), its metrics (worker_metrics.c, worker_cpu.c) and its loop
- * (worker_run.c) */
+/* The worker model (worker_model.c), its metrics (worker_metrics.c, worker_cpu.c,
+ * worker_counters.c) and its loop (worker_run.c) */
 
 struct measured_calls { /* Calls that end together, as the metrics count them. */
 	double n, latency_s;
@@ -145,6 +150,7 @@ struct worker_second {
 	double flood_arrived, flood_failed;
 	double load, capacity; /* Calls per second. */
 	double cpu; /* Mean utilization of the ready replicas; negative if it is not reported. */
+	double traffic; /* The bytes that a ready replica has received, in requests. */
 	double wait_s; /* For a call that joins the queue now. */
 	double queued; /* The calls in that queue. */
 	double in_service; /* The calls that workers hold. */
@@ -191,6 +197,17 @@ void cpu_source_add(struct cpu_source *source, int64_t at_s, const struct worker
     struct reporter *reporter);
 /* Returns the result of the query cpu_avg, or undefined if the scenario has no such source. */
 struct value cpu_source_query(const struct cpu_source *source, struct arena *arena);
+
+struct counter_source;
+
+/* Creates the agents that read the kernel's counters in the scenario of `sim`, which it borrows. */
+struct counter_source *counter_source_new(struct sim_ctx *sim);
+/* Frees a source. */
+void counter_source_free(struct counter_source *source);
+/* Records the second that began at `at_s`. It passes a load on through the context, and raises
+ * the event of a surge through `reporter`. */
+void counter_source_add(struct counter_source *source, int64_t at_s,
+    const struct worker_second *second, struct reporter *reporter);
 
 /* Implements sim_run_scenario() for a scenario with workers. */
 MUST_CHECK enum err worker_run(const struct sim_scenario *scenario,

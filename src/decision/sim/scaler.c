@@ -119,6 +119,7 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, uns
 		.forecaster = t->forecaster,
 		.samples = t->loop->samples,
 		.samples_ns = t->loop->samples_ns,
+		.cpu = t->loop->cpu_load,
 		.rolling = t->loop->is_rolling,
 		.at_ns = (SIM_BEGIN_S + at_s - TICK_LATE_S) * NS_PER_S };
 	struct tick_result result;

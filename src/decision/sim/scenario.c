@@ -153,6 +153,8 @@ event_read(const struct reader *r, const char *at, struct value v, struct sim_ev
 		e = member_read(r, at, &v.pairs[i], event_keys, ARRAY_LEN(event_keys), ret);
 	if (e == OK && ret->to_s <= ret->from_s)
 		e = invalid(r, at, "`to` must be after `from`");
+	if (e == OK && ret->pulse_s > ret->every_s)
+		e = invalid(r, at, "`pulse` needs a `period` that is at least as long");
 	if (e == OK && ret->call_s != 0 && ret->load < 1)
 		e = invalid(r, at,
 		    "`call_duration` describes added calls, so `load` must be at least 1");

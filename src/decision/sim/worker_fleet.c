@@ -138,6 +138,7 @@ worker_fleet_advance(struct worker_fleet *f, unsigned desired, int64_t now_s)
 	const struct sim_event *update = find_update(f->scenario, now_s);
 	unsigned size = delay_request(f, desired), existing;
 
+	f->ordered = size;
 	f->is_rolling = false;
 	if (update != NULL)
 		size = roll(f, update, size, now_s);

@@ -45,6 +45,7 @@ struct worker_metrics {
 	double cpu[SIM_HPA_RATE_S]; /* Ring buffer of the utilization, summed over replicas. */
 	bool has_cpu;
 	struct cpu_source *cpu_source;
+	struct counter_source *counter_source;
 };
 
 static double
@@ -311,6 +312,7 @@ worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_s
 	if (reporter == NULL)
 		return;
 	cpu_source_add(m->cpu_source, at_s, second, reporter);
+	counter_source_add(m->counter_source, at_s, second, reporter);
 	if (m->now.at_s % TICK_SCALE_S == 0)
 		answer_queries(m, second);
 }
@@ -356,6 +358,7 @@ worker_metrics_new(struct sim_ctx *sim)
 	m->sim = sim;
 	m->arena = arena_new();
 	m->cpu_source = cpu_source_new(sim);
+	m->counter_source = counter_source_new(sim);
 	m->interval_s = MAX((int64_t)s->scrape_s, (int64_t)1);
 	m->range_s = s->scrape_s == 0 ? SIM_HPA_RATE_S : histogram_range_s(&spec);
 	rng_seed(&m->rng, rng_mix(sim->options->seed + 1));
@@ -367,6 +370,7 @@ worker_metrics_free(struct worker_metrics *m)
 {
 	replica_set_fini(&m->discovered);
 	cpu_source_free(m->cpu_source);
+	counter_source_free(m->counter_source);
 	arena_free(m->arena);
 	mem_free(m);
 }

@@ -73,6 +73,8 @@ struct conditions { /* The effects of the current events. */
 	double latency_s, fails;
 	double broken; /* The share of one replica's calls that it fails at once. */
 	double no_metrics, scrape_delay_s;
+	double background_cpu, background_traffic;
+	double cpu_share; /* What that work leaves the calls, of the CPU that they would get. */
 };
 
 struct worker_model {
@@ -566,6 +568,16 @@ add_flood_event(struct flood *flood, const struct sim_event *e)
 	}
 }
 
+/* The scheduler gives other work at most half of a replica's CPU while calls want it too. */
+static double
+calls_cpu_share(const struct sim_scenario *s, double background_cpu)
+{
+	double left = MAX(s->cpu_limit - background_cpu, s->cpu_limit / 2);
+	double wanted = MIN(s->cpu, s->cpu_limit);
+
+	return left >= wanted ? 1 : left / wanted;
+}
+
 static struct conditions
 apply_events(const struct worker_model *m)
 {
@@ -587,6 +599,8 @@ apply_events(const struct worker_model *m)
 		add_flood_event(&c.flood, e);
 		c.no_metrics = MAX(c.no_metrics, e->no_metrics);
 		c.scrape_delay_s = MAX(c.scrape_delay_s, e->scrape_delay_s);
+		c.background_cpu += e->background_cpu;
+		c.background_traffic += e->background_traffic;
 		if (e->hangs != 0)
 			c.hangs_s += s->timeout_s;
 		else
@@ -594,6 +608,8 @@ apply_events(const struct worker_model *m)
 		if (e->bottleneck != 0)
 			c.bottleneck = MIN(c.bottleneck, e->bottleneck);
 	}
+	c.cpu_share = calls_cpu_share(s, c.background_cpu);
+	c.call_s /= c.cpu_share;
 	return c;
 }
 
@@ -684,18 +700,20 @@ set_durations(struct worker_model *m)
 	c->hold_s = queued_s;
 }
 
-/* CPU */
+/* CPU and traffic */
 
 /* Returns the utilization of a replica with that share of its workers busy. One that starts may
- * use more than its request. */
+ * use more than its limit. */
 static double
 replica_cpu(const struct worker_model *m, double busy, double coldness)
 {
 	const struct sim_scenario *s = m->scenario;
-	double working = MIN(busy, 1) * m->conditions.work_s / m->conditions.hold_s;
-	double for_calls = MIN(CPU_IDLE + MAX(s->cpu - CPU_IDLE, 0) * working, 1);
+	const struct conditions *c = &m->conditions;
+	double working = MIN(busy, 1) * c->work_s / c->hold_s * c->cpu_share;
+	double warm = MIN(CPU_IDLE + MAX(s->cpu - CPU_IDLE, 0) * working + c->background_cpu,
+	    s->cpu_limit);
 
-	return MIN(for_calls + s->startup_cpu * coldness, MAX(s->startup_cpu, 1));
+	return MIN(warm + s->startup_cpu * coldness, MAX(s->startup_cpu, s->cpu_limit));
 }
 
 /* Returns the share of a group's workers that are busy, given the share in all ready replicas. */
@@ -731,6 +749,20 @@ use_cpu(struct worker_model *m)
 	return usual + excess / f->ready;
 }
 
+/* Returns the bytes that a ready replica has received in this second, in requests. A call that
+ * waits in a proxy's queue, or that a full queue rejects, brings none. */
+static double
+replica_traffic(const struct worker_model *m)
+{
+	const struct sim_scenario *s = m->scenario;
+	bool waits_at_proxy = s->cancels != 0 && s->round_robin == 0;
+	double requests = waits_at_proxy ? m->throughput : m->queue[m->now_s % QUEUE_SLOTS].arrived;
+
+	return (requests + m->second.flood_arrived + s->reply_bytes * m->throughput) /
+	    m->fleet.ready +
+	    m->conditions.background_traffic;
+}
+
 /* Advancing time */
 
 /* Draining replicas take their share of the long calls with them. Otherwise, and after the drain,
@@ -754,7 +786,7 @@ describe_second(struct worker_model *m)
 	const struct sim_scenario *s = m->scenario;
 	const struct conditions *c = &m->conditions;
 	struct worker_second *second = &m->second;
-	double working = second->load * c->work_s + flood_workers(c);
+	double working = second->load * c->work_s * c->cpu_share + flood_workers(c);
 
 	second->cpu = s->cpu == 0 ? -1 : use_cpu(m);
 	second->wait_s = queue_wait_s(m) + formula_wait_s(m, rng_double(&m->service_rng));
@@ -796,6 +828,7 @@ worker_model_step(struct worker_model *m, unsigned desired)
 	trim_queue(m);
 	describe_second(m);
 	add_flood(m);
+	m->second.traffic = replica_traffic(m);
 	m->second.measured = m->measured.items;
 	m->second.n_measured = m->measured.n;
 	m->now_s++;

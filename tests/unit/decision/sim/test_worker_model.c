@@ -265,3 +265,38 @@ TEST(retries_prolong_a_burst)
 	run(60, 4);
 	assert_true(run(60, 4).retries > 300);
 }
+
+/* Other work, and what the kernel counts */
+
+TEST(other_work_takes_spare_cpu_first_and_then_half_of_the_limit)
+{
+	start(SERVICE "load: 100, cpu_limit: 2, events: [{background_cpu: 0.5}]");
+	assert_near(run(30, 4).cpu, 0.25 + 0.5);
+	assert_near(last.capacity, 400);
+	start(SERVICE "load: 100, events: [{background_cpu: 5}]");
+	assert_near(run(30, 4).cpu, 1);
+	assert_near(last.capacity, 200);
+}
+
+TEST(pulse_limits_an_event_to_the_start_of_each_period)
+{
+	start(SERVICE "load: 1000, events: [{from: 10s, period: 60s, pulse: 5s, load: 3}]");
+	assert_near(run(10, 4).calls, 1000);
+	for (int i = 0; i < 2; i++) {
+		assert_near(run(5, 4).calls, 3000);
+		assert_near(run(55, 4).calls, 1000);
+	}
+}
+
+TEST(overloaded_replica_receives_all_requests_but_only_the_replies_for_those_it_serves)
+{
+#define OVERLOAD SERVICE "load: 4000, max_queue_time: 1m, "
+	start(OVERLOAD "reply_bytes: 8, events: [{background_traffic: 500}]");
+	run(2, 4);
+	assert_near(last.traffic, 1000 + 8 * 100 + 500);
+	/* A proxy's queue keeps the other requests from it too. */
+	start(OVERLOAD "cancels: 1");
+	run(2, 4);
+	assert_near(last.traffic, 100);
+#undef OVERLOAD
+}
