@@ -32,11 +32,13 @@ AREAS = {
     "guards": "The guards",
     "limiter": "The concurrency limiter",
 }
-# Those of bench_harm.c, except saturated_dependency, which is a part of `stated`.
+# Those of bench_harm.c, except cpu_counters, and saturated_dependency, which is a part of `stated`.
 POPULATIONS = (
     "stated arrivals containers overstated overstated_hidden unstated faulty_scrapes "
     "cpu_pods cpu_agents cpu_late step_rule cold_updates production"
 ).split()
+# Only the population cpu_counters has surges of CPU, so it gets a larger share, beside the others.
+COUNTERS_SHARE = 1 / 6
 LONG_POPULATIONS = ("containers", "overstated", "unstated")  # These learn limits.
 LONG_HOURS = 50
 # The share of the cases that the table repeats for each rule. With the default sizes, the whole run
@@ -177,6 +179,7 @@ def draw_samples(options, areas, repeated_share):
     if "services" in names:
         program, count = f"{folder}/bench_harm", options.services
         short = services(3, POPULATIONS, count)
+        short += services(3, ["cpu_counters"], math.ceil(count * COUNTERS_SHARE))
         # A long run costs as much as 20 short ones, so these add a third to the first run.
         long = services(LONG_HOURS, LONG_POPULATIONS, math.ceil(count / 60))
         samples["services"] = Services(program, short, repeated_share)

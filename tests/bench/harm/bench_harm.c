@@ -46,6 +46,8 @@ static const struct population populations[] = {
 	    .has_only_cold_updates = true },
 	{ "production", .statement = 1, .goal = GOAL_ANY,
 	    .dimensions = VARIED_REPLICAS | VARIED_CALLS | VARIED_LOAD },
+	{ "cpu_counters", .goal = GOAL_CPU_PODS,
+	    .dimensions = VARIED_REPLICAS | VARIED_CALLS | VARIED_LOAD | VARIED_CPU },
 };
 
 struct run {

@@ -219,6 +219,86 @@ add_steep_ramp(struct service *s, double from_s)
 	end_event(s, from_s, uniform(s, 300, PASSING_MAX_S));
 }
 
+/* CPU. The model has only shares of the request, so a pod of several cores is one with several
+ * workers, in which other work takes only a part of the CPU. */
+
+double
+add_cpu_traits(struct service *s)
+{
+	/* Some nodes have no agent. */
+	add_key(s, "cpu_counters", chance(s, 0.8) ? 1 : uniform(s, 0.6, 1));
+	/* A database's replies, or HTTP/2, make the bytes rise less than the load. */
+	if (chance(s, 0.5))
+		add_key(s, "reply_bytes", log_uniform(s, 1, 100));
+	switch (rng_below(&s->rng, 6)) {
+	case 0: /* The limit is twice the request. */
+		add_key(s, "cpu_limit", 2);
+		return 2;
+	case 1: /* Without a limit, the threads fill their cores, and are never throttled. */
+		add_key(s, "cpu_limit", 10);
+		return uniform(s, 1, 3);
+	case 2: /* A sidecar leaves a part of the pod's request unused. */
+		return uniform(s, 0.8, 1);
+	default:
+		return 1;
+	}
+}
+
+static void
+add_pulses(struct service *s, double period_s, double pulse_s)
+{
+	buf_add_c(&s->json, "{");
+	add_duration(s, "period", round(period_s));
+	add_duration(s, "pulse", round(pulse_s));
+}
+
+/* Half of the jobs also download, so that their traffic seems to explain their CPU. */
+static void
+add_job(struct service *s, double from_s)
+{
+	double period_s = log_uniform(s, 30, 300);
+
+	add_pulses(s, period_s, log_uniform(s, 2, 10));
+	add_key(s, "background_cpu", log_uniform(s, 0.25, 2));
+	if (chance(s, 0.5))
+		add_key(s, "background_traffic", s->replica_rate * log_uniform(s, 1, 100));
+	end_event(s, from_s, PASSING_MAX_S);
+}
+
+static void
+add_garbage_collection(struct service *s, double from_s)
+{
+	double period_s = uniform(s, 15, 60);
+
+	add_pulses(s, period_s, uniform(s, 1, 3));
+	add_key(s, "background_cpu", 2);
+	end_event(s, from_s, PASSING_MAX_S);
+}
+
+static void
+add_busy_loop(struct service *s, double from_s)
+{
+	buf_add_c(&s->json, "{\"background_cpu\": 1, ");
+	end_event(s, from_s, log_uniform(s, 10, PASSING_MAX_S));
+}
+
+/* It pollutes the caches, so each call takes more CPU. */
+static void
+add_noisy_neighbor(struct service *s, double from_s)
+{
+	buf_add_c(&s->json, "{");
+	add_key(s, "capacity", uniform(s, 0.5, 0.9));
+	end_event(s, from_s, log_uniform(s, 30, PASSING_MAX_S));
+}
+
+static void
+add_step(struct service *s, double from_s)
+{
+	buf_add_c(&s->json, "{");
+	add_key(s, "load", log_uniform(s, 1.3, 5));
+	end_event(s, from_s, uniform(s, 300, PASSING_MAX_S));
+}
+
 /* Choosing */
 
 static const struct {
@@ -233,6 +313,12 @@ static const struct {
 	{ VARIED_CALLS, add_flood }, /* It has three forms, so it is drawn twice as often. */
 	{ VARIED_LOAD, add_bursts },
 	{ VARIED_LOAD, add_steep_ramp },
+	{ VARIED_CPU, add_job },
+	{ VARIED_CPU, add_job }, /* It has two forms. */
+	{ VARIED_CPU, add_garbage_collection },
+	{ VARIED_CPU, add_busy_loop },
+	{ VARIED_CPU, add_noisy_neighbor },
+	{ VARIED_CPU, add_step },
 };
 
 static void

@@ -30,6 +30,8 @@ draw_goal(struct service *s)
 static double
 draw_cpu(struct service *s)
 {
+	if (s->population.dimensions & VARIED_CPU)
+		return add_cpu_traits(s);
 	/* A goal for CPU suits a service whose CPU is about full when its workers are. */
 	if (s->population.goal != GOAL_CONCURRENCY)
 		return uniform(s, 0.9, 1.3);
@@ -225,6 +227,7 @@ generate_service(struct arena *arena, struct population population, uint64_t see
 	workers = floor(log_uniform(&s, 1, most->workers + 1));
 	instances = floor(log_uniform(&s, 1, most->instances + 1));
 	s.load = draw_utilization(&s) * instances * workers / s.call_s;
+	s.replica_rate = workers / s.call_s;
 	s.timeout_s = fmin(fmax(s.call_s * log_uniform(&s, 4, 40), log_uniform(&s, 1, 10)), 3600);
 	latency_s = chance(&s, 0.5) ? 0 : fmin(s.call_s * uniform(&s, 0, 0.5), 0.1);
 	buf_printf(&s.json, "{\"duration\": \"%ds\", \"from\": 0, \"to\": \"%ds\", ", RUN_S, RUN_S);

@@ -8,6 +8,7 @@ struct service {
 	struct rng rng;
 	struct buf json;
 	double call_s, timeout_s, load;
+	double replica_rate; /* The calls per second that keep the workers of one replica busy. */
 	double level; /* The load's current multiple of `load`. */
 	double mix; /* The calls of all routes, as a multiple of those that take `call_s`. */
 	double startup_s;
@@ -50,6 +51,9 @@ enum { PASSING_MAX_S = 900 };
 /* Adds the scenario's keys for the population's dimensions and goal. Returns the fields of the
  * target's spec for that goal, in `arena`. */
 const char *add_dimensions(struct service *service, struct arena *arena);
+
+/* Adds the keys of VARIED_CPU. Returns the value for the key `cpu`. */
+double add_cpu_traits(struct service *service);
 
 /* Adds the events that describe the service's routes for the whole run, if it has several. */
 void add_routes(struct service *service);

@@ -38,6 +38,7 @@ enum dimension { /* The ways in which production differs from identical calls an
 	VARIED_REPLICAS = 1 << 0,
 	VARIED_CALLS = 1 << 1,
 	VARIED_LOAD = 1 << 2,
+	VARIED_CPU = 1 << 3, /* Agents read the kernel's counters, which also show other work. */
 };
 
 /* The services of a seed are the same in each population, apart from these differences. Those

@@ -75,7 +75,7 @@ is_incurable(const struct sim_event *e)
 static bool
 is_passing_cost(const struct sim_event *e)
 {
-	return is_incurable(e) || e->surge != 0;
+	return is_incurable(e) || e->surge != 0 || e->background_cpu != 0;
 }
 
 static bool

@@ -25,6 +25,9 @@ EVENT_KINDS = {
     "cheap_requests": "cheap_flood",
     "refused_requests": "refused_flood",
     "abandoned_requests": "abandoned_flood",
+    "background_traffic": "job_with_download",
+    "pulse": "job_or_collector",
+    "background_cpu": "busy_loop",
 }
 CPU_SOURCES = {
     "pod_metrics_interval": "cpu_pods",
@@ -85,7 +88,9 @@ def event_kind(event, service):
         is_cheap = seconds(event["call_duration"]) < seconds(service["call_duration"])
         return "cheap_calls" if is_cheap else "expensive_calls"
     if "load" in event and "to" in event:
-        return "steep_ramp" if "ramp" in event else "burst"
+        if "ramp" in event:
+            return "steep_ramp"
+        return "step" if seconds(event["to"]) - seconds(event["from"]) > 60 else "burst"
     return "other"
 
 
