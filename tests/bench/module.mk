@@ -111,6 +111,10 @@ check_PROGRAMS += tests/bench/harm/bench_graph
 tests_bench_harm_bench_graph_SOURCES = tests/bench/harm/bench_graph.c $(bench_switches)
 tests_bench_harm_bench_graph_LDADD = $(DECISION_LIBS) -lm
 
+check_PROGRAMS += tests/bench/harm/bench_cpu_surge
+tests_bench_harm_bench_cpu_surge_SOURCES = tests/bench/harm/bench_cpu_surge.c $(bench_switches)
+tests_bench_harm_bench_cpu_surge_LDADD = $(DECISION_LIBS) -lm
+
 check_PROGRAMS += tests/bench/harm/bench_circuit_harm
 tests_bench_harm_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c \
 	$(sim_baselines) $(bench_switches)

@@ -5,6 +5,8 @@
 #
 # Benchmark group `worker-model`: compares the model of those services with real servers.
 #
+# Benchmark group `cpu-model`: plays surges of CPU, and their false alarms, in that model.
+#
 # Benchmark group `floods`: sends an anonymous client's requests to such servers.
 #
 # Benchmark group `hidden-queue`: overstates the limit of services whose metrics omit their queue,
@@ -53,6 +55,28 @@ group_worker_model() {
 			row worker-model "$name.model" "$model" -
 		done < <(tail -n +2 worker-model.out)
 	done
+}
+
+# The floors are the promises of "A surge of CPU" in the autoscaling guide.
+group_cpu_model() {
+	local name value unit floor
+	prepare tests/bench/harm/bench_cpu_surge
+	python3 "$top/tests/bench/harm/cpu_surges.py" "$build" --seed "${SEED:-101}" >harm.out ||
+		fail "the simulation failed"
+	while read -r name value unit; do
+		case ${name%.regent} in
+		step.doubled_s | 30_pods.doubled_s | http2.doubled_s) floor=10 ;;
+		step.failed) floor=$(awk '$1 == "step.failed.hpa" { print $2 / 4 }' harm.out) ;;
+		step.peak | startup_30s.peak | 30_pods.peak) floor=1.7 ;;
+		step.cost | startup_30s.cost | 30_pods.cost | http2.cost) floor=1.15 ;;
+		job*.cost | cold_deployment.cost | garbage_collection.cost) floor=1.1 ;;
+		noisy_neighbor.cost | busy_loop*.cost | flood_*.cost) floor=1.1 ;;
+		# The HPA stops at 4 pods, within its tolerance. From above, the same formula stops at 5.
+		flood.cost) floor=1.25 ;;
+		*) floor= ;;
+		esac
+		row cpu-model "$name" "$value" "$unit" ${floor:+'<=' "$floor"}
+	done <harm.out
 }
 
 # All cases together would overload two cores, so that an instant answer would be real work.
