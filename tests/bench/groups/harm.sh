@@ -239,6 +239,14 @@ harm_dimensions() {
 		failed.regent %
 		cost.median x
 	END
+	harm_population cpu_counters "$((size / 20))" <<-END
+		loss % <= 6.0 2.1
+		overshoot % <= 24.0 3.8
+		leftover % <= 0.0 1.0
+		outage % <= 0.0 1.0 0
+		failed.regent %
+		cost.median x
+	END
 	harm_population cpu_agents "$((size / 20))" <<-END
 		loss % <= 7.0 2.3
 		overshoot % <= 12.0 2.9

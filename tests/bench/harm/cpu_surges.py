@@ -20,7 +20,7 @@ SEEDS = 10
 MEASURED_S = 900
 CALLS_PER_POD = 50  # In a second, at a goal of 70%.
 USUAL_SHARE = 0.66 / 0.7  # Of the goal.
-HPA = {"emulate": "hpa_without_behavior", "scale_up": {"percent": 100, "period": "15s"}}
+HPA = {"emulate": "hpa_without_behavior"}
 
 
 def pods(*events, size=3, goal=0.7, calls=CALLS_PER_POD, cpu=1, **keys):
