@@ -59,14 +59,15 @@ group_worker_model() {
 
 # The floors are the promises of "A surge of CPU" in the autoscaling guide.
 group_cpu_model() {
-	local name value unit floor
+	local name value unit floor quarter
 	prepare tests/bench/harm/bench_cpu_surge
 	python3 "$top/tests/bench/harm/cpu_surges.py" "$build" --seed "${SEED:-101}" >harm.out ||
 		fail "the simulation failed"
+	quarter=$(awk '$1 == "step.failed.hpa" { print $2 / 4 }' harm.out)
 	while read -r name value unit; do
 		case ${name%.regent} in
 		step.doubled_s | 30_pods.doubled_s | http2.doubled_s) floor=10 ;;
-		step.failed) floor=$(awk '$1 == "step.failed.hpa" { print $2 / 4 }' harm.out) ;;
+		step.failed) floor=$quarter ;;
 		step.peak | startup_30s.peak | 30_pods.peak) floor=1.7 ;;
 		step.cost | startup_30s.cost | 30_pods.cost | http2.cost) floor=1.15 ;;
 		job*.cost | cold_deployment.cost | garbage_collection.cost) floor=1.1 ;;
