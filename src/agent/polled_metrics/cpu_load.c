@@ -6,7 +6,10 @@
 #include "base/limit_events.h"
 #include "net/pki/node_identity.h"
 
-enum { LOADS_MAX = 2000 }; /* Per report. They take a quarter of its size. */
+enum {
+	LOADS_MAX = 2000, /* Per report. They take a quarter of its size. */
+	STARTUP_MAX_S = 300, /* The HPA's CPU initialization period. */
+};
 
 void
 polled_target_set_cpu(struct polled_target *target, const struct replica_cpu *replicas, size_t n,
@@ -51,7 +54,9 @@ polled_metrics_collect_cpu_loads(struct polled_metrics *metrics, struct arena *a
 static bool
 find_pod_cpu(struct value nodes, const struct pod *pod, struct replica_cpu *ret)
 {
-	double ready_s = (double)(clock_wall_ns() / NS_PER_MS - pod->ready_change_ms) / 1000;
+	/* Overload can fail a readiness probe, so a later change is not the end of the start-up. */
+	int64_t started_up_ms = MIN(pod->ready_change_ms, pod->start_ms + STARTUP_MAX_S * 1000);
+	double ready_s = (double)(clock_wall_ns() / NS_PER_MS - started_up_ms) / 1000;
 	char agent[NAME_ID_BYTES + 1];
 
 	/* A pod on the host's network has no traffic of its own. */

@@ -14,6 +14,7 @@ enum {
 	/* A burst stays in the metrics for this long, and the stabilization follows. Replicas that
 	 * have outlasted both were needed. */
 	BURST_IN_METRICS_S = 180,
+	LASTING_S = 50, /* The last tick within the minute of a burst is at least this late. */
 };
 /* Of the size before the surge. The load may have grown that much by itself. */
 #define RETURN_FACTOR 1.25
@@ -24,6 +25,17 @@ begin_pause(struct surge_pause *p, int64_t now_ns)
 	p->until_ns = now_ns + MAX(PAUSE_MIN_S * NS_PER_S, PAUSE_FACTOR * (now_ns - p->surged_ns));
 }
 
+/* Returns true if the traffic has kept the added replicas busy for about a minute. Full replicas
+ * prove nothing, because a job may be running at that moment. */
+static bool
+has_cpu_lasted(const struct scale_input *in, const struct burst *burst)
+{
+	bool is_measured = in->cpu.recent >= 0 && isfinite(in->cpu.recent);
+
+	return burst->is_of_cpu && burst->phase == BURST_HIGH && is_measured &&
+	    in->tick_ns - burst->since_ns >= LASTING_S * NS_PER_S;
+}
+
 void
 surge_pause_advance(struct surge_pause *p, const struct scale_input *in, const struct burst *burst,
     uint32_t desired)
@@ -32,8 +44,8 @@ surge_pause_advance(struct surge_pause *p, const struct scale_input *in, const s
 	int64_t proof_s = BURST_IN_METRICS_S + in->settings->scale_down_stabilization_s;
 	bool has_cpu_fallen = burst->is_of_cpu && burst->phase == BURST_ENDED &&
 	    burst->since_ns == now_ns;
-	bool has_size_returned = desired < in->desired && desired <= ceil(RETURN_FACTOR * p->from);
-	bool is_proven = now_ns - p->surged_ns > proof_s * NS_PER_S;
+	bool has_size_returned = desired < in->desired && desired <= RETURN_FACTOR * p->from;
+	bool is_proven = now_ns - p->surged_ns > proof_s * NS_PER_S || has_cpu_lasted(in, burst);
 
 	if (now_ns >= p->until_ns)
 		p->until_ns = 0;

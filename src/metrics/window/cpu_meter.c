@@ -22,6 +22,8 @@ enum {
 #define EXPLAINED_SHARE 0.9 /* Of the CPU in use. Overload itself costs some. */
 #define RISE_FACTOR 1.25 /* Of the usual traffic. A smaller rise would count as ended at once. */
 #define FULL_REPLICAS_SHARE 0.75 /* With fewer, the load is uneven rather than too high. */
+/* Of the ready replicas. The replicas from before a surge therefore double at most twice. */
+#define WITNESSES_SHARE 0.5
 #define AMOUNT_MAX 1e15 /* Of an encoded number. */
 
 /* Quantiles */
@@ -57,9 +59,9 @@ has_usual_load(const struct replica_cpu *r)
 }
 
 static double
-traffic_factor(const struct replica_cpu *r)
+traffic_factor(const struct replica_cpu *r, double bytes_per_s)
 {
-	return r->bytes_per_s / fmax(r->usual_bytes_per_s, USUAL_BYTES_PER_S_MIN);
+	return bytes_per_s / fmax(r->usual_bytes_per_s, USUAL_BYTES_PER_S_MIN);
 }
 
 static double
@@ -77,60 +79,71 @@ mean_cores(const struct cpu_interval *intervals, unsigned n)
 static double
 usual_age_s(const struct cpu_meter *m)
 {
-	return m->last.time_s - (m->n_usual == 0 ? m->first_s : m->usual[m->n_usual - 1].start_s);
+	return m->n_usual == 0 ? 0 : m->last.time_s - m->usual[m->n_usual - 1].start_s;
 }
 
-static double
-usual_bytes_quantile(const struct cpu_meter *m, double share)
+/* Returns the median CPU and the median bytes of `n` intervals, of which there must be one. A job
+ * or a download of a few seconds does not move a median. */
+static struct cpu_interval
+median_interval(const struct cpu_interval *intervals, unsigned n)
 {
-	double bytes[CPU_USUAL_READINGS];
+	double cores[CPU_USUAL_READINGS], bytes[CPU_USUAL_READINGS];
+
+	for (unsigned i = 0; i < n; i++) {
+		cores[i] = intervals[i].cores;
+		bytes[i] = intervals[i].bytes_per_s;
+	}
+	return (struct cpu_interval){ .cores = (float)quantile(cores, n, 0.5),
+		.bytes_per_s = (float)quantile(bytes, n, 0.5) };
+}
+
+static bool
+knows_usual_load(const struct cpu_meter *m)
+{
+	double length_s = 0;
 
 	for (unsigned i = 0; i < m->n_usual; i++)
-		bytes[i] = m->usual[i].bytes_per_s;
-	return quantile(bytes, m->n_usual, share);
-}
-
-/* The usual values are medians, so that a job or a download within the minute does not count. */
-static void
-read_usual_load(const struct cpu_meter *m, struct replica_cpu *r)
-{
-	double cores[CPU_USUAL_READINGS], length_s = 0;
-
-	for (unsigned i = 0; i < m->n_usual; i++) {
-		cores[i] = m->usual[i].cores;
 		length_s += m->usual[i].length_s;
-	}
-	if (length_s < USUAL_MIN_S)
-		return;
-	r->usual_cores = quantile(cores, m->n_usual, 0.5);
-	r->usual_bytes_per_s = usual_bytes_quantile(m, 0.5);
-	r->usual_age_s = usual_age_s(m);
+	return length_s >= USUAL_MIN_S;
 }
 
 struct replica_cpu
 cpu_meter_read(const struct cpu_meter *m)
 {
-	struct replica_cpu r = { .recent_cores = mean_cores(m->recent, m->n_recent) };
+	struct replica_cpu r = { .cores = 0 };
+	struct cpu_interval usual, recent;
 
-	if (m->n_recent >= SURGE_READINGS) {
-		r.cores = mean_cores(m->recent, SURGE_READINGS);
-		r.bytes_per_s = ((double)m->recent[0].bytes_per_s + m->recent[1].bytes_per_s) / 2;
-	}
-	read_usual_load(m, &r);
+	if (m->n_recent < SURGE_READINGS)
+		return r;
+	r.cores = mean_cores(m->recent, SURGE_READINGS);
+	r.bytes_per_s = ((double)m->recent[0].bytes_per_s + m->recent[1].bytes_per_s) / 2;
+	if (!knows_usual_load(m))
+		return r;
+	usual = median_interval(m->usual, m->n_usual);
+	r.usual_cores = usual.cores;
+	r.usual_bytes_per_s = usual.bytes_per_s;
+	r.usual_age_s = usual_age_s(m);
+	/* A doubling also doubles the CPU that replicas use when idle. After a burst, that would
+	 * look like more load, but the traffic does not explain it. */
+	recent = median_interval(m->recent, m->n_recent);
+	r.recent_cores = fmin(recent.cores, traffic_factor(&r, recent.bytes_per_s) * r.usual_cores);
 	return r;
 }
 
 /* Returns true if the traffic of each of the last two seconds has risen beyond chance. Only the
  * start of a surge must pass this test: after a doubling, the rise per replica is half as large. */
 static bool
-has_traffic_risen(const struct cpu_meter *m, struct replica_cpu r)
+has_traffic_risen(const struct cpu_meter *m, const struct replica_cpu *r)
 {
-	/* Twice the distance to the 90th percentile is 2.6 standard deviations. A few calls per
-	 * second exceed that in two consecutive seconds less than once an hour. */
-	double by_chance = 2 * usual_bytes_quantile(m, 0.9) - r.usual_bytes_per_s;
+	double now = fmin(m->recent[0].bytes_per_s, m->recent[1].bytes_per_s);
+	double usual[CPU_USUAL_READINGS], spread;
 
-	r.bytes_per_s = fmin(m->recent[0].bytes_per_s, m->recent[1].bytes_per_s);
-	return traffic_factor(&r) >= RISE_FACTOR && r.bytes_per_s > by_chance;
+	for (unsigned i = 0; i < m->n_usual; i++)
+		usual[i] = m->usual[i].bytes_per_s;
+	/* The interquartile range ignores a poll that comes every five seconds. Twice that range is
+	 * 2.7 standard deviations, which a few calls per second sustain about once an hour. */
+	spread = quantile(usual, m->n_usual, 0.75) - quantile(usual, m->n_usual, 0.25);
+	return traffic_factor(r, now) >= RISE_FACTOR && now > r->usual_bytes_per_s + 2 * spread;
 }
 
 /* A new replica has no usual load, but the second doubling needs to know that it is full too. */
@@ -139,7 +152,7 @@ may_have_surge(const struct cpu_meter *m)
 {
 	struct replica_cpu r = cpu_meter_read(m);
 
-	return !has_usual_load(&r) || has_traffic_risen(m, r);
+	return !has_usual_load(&r) || has_traffic_risen(m, &r);
 }
 
 static void
@@ -159,10 +172,9 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	bool can_surge;
 
 	if (!m->has_reading || length_s < 0 || used_s < 0 || bytes < 0) {
-		*m = (struct cpu_meter){ .has_reading = true,
-			.last = *now,
-			.first_s = now->time_s,
-			.follow_until_s = now->time_s };
+		*m = (struct cpu_meter){
+			.has_reading = true, .last = *now, .follow_until_s = now->time_s
+		};
 		return;
 	}
 	if (length_s < INTERVAL_MIN_S)
@@ -182,7 +194,7 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	can_surge = m->is_full && usual_age_s(m) <= USUAL_AGE_MAX_S;
 	if (can_surge && may_have_surge(m))
 		m->follow_until_s = now->time_s + CPU_FOLLOW_S;
-	if (!can_surge || !cpu_meter_is_followed(m))
+	if (!can_surge || !cpu_meter_is_followed(m) || !knows_usual_load(m))
 		push_interval(m->usual, &m->n_usual, CPU_USUAL_READINGS, interval);
 }
 
@@ -197,7 +209,7 @@ cpu_meter_is_urgent(const struct cpu_meter *m)
 {
 	struct replica_cpu r = cpu_meter_read(m);
 
-	return m->is_full && has_usual_load(&r) && traffic_factor(&r) >= RISE_FACTOR;
+	return m->is_full && has_usual_load(&r) && traffic_factor(&r, r.bytes_per_s) >= RISE_FACTOR;
 }
 
 /* Encoding */
@@ -277,27 +289,26 @@ median_at(const replica_list *list, size_t offset, enum middle middle)
 }
 #define MEDIAN(list, name, middle) median_at(list, offsetof(struct replica_cpu, name), middle)
 
-/* Compares the `full` replicas with the usual load of the `known` ones. `ready_share` is the
- * part of the ordered replicas that is ready. */
+/* Compares the `witnesses` with their usual load. `ready_share` is the part of the ordered replicas
+ * that is ready. */
 static void
-describe_full(const replica_list *full, const replica_list *known, double ready_share,
-    struct wire_cpu_load *load)
+examine_witnesses(const replica_list *witnesses, double ready_share, struct wire_cpu_load *load)
 {
-	const struct replica_cpu typical = { .cores = MEDIAN(full, cores, LOWER),
-		.bytes_per_s = MEDIAN(full, bytes_per_s, LOWER),
-		.request = MEDIAN(full, request, UPPER),
-		.usual_cores = MEDIAN(known, usual_cores, LOWER),
-		.usual_bytes_per_s = MEDIAN(known, usual_bytes_per_s, UPPER) };
-	double explained_cores = traffic_factor(&typical) * typical.usual_cores;
+	const struct replica_cpu typical = { .cores = MEDIAN(witnesses, cores, LOWER),
+		.bytes_per_s = MEDIAN(witnesses, bytes_per_s, LOWER),
+		.request = MEDIAN(witnesses, request, UPPER),
+		.usual_cores = MEDIAN(witnesses, usual_cores, LOWER),
+		.usual_bytes_per_s = MEDIAN(witnesses, usual_bytes_per_s, UPPER) };
+	double factor = traffic_factor(&typical, typical.bytes_per_s);
+	bool is_explained = factor * typical.usual_cores >= EXPLAINED_SHARE * typical.cores;
 	/* By default, a rolling update takes a quarter of the pods away, and the others get a third
 	 * more. The replacements end that, so the traffic must have risen for them too. */
-	bool exceeds_order = traffic_factor(&typical) * ready_share >= RISE_FACTOR;
+	bool exceeds_order = factor * ready_share >= RISE_FACTOR;
 
-	load->full = full->n;
-	load->is_surge = exceeds_order && explained_cores >= EXPLAINED_SHARE * typical.cores;
+	load->is_surge = is_explained && exceeds_order;
 	load->usage = whole(typical.cores * CPU_LOAD_PER_CORE);
 	load->request = whole(typical.request * CPU_LOAD_PER_CORE);
-	load->traffic_percent = whole(traffic_factor(&typical) * 100);
+	load->traffic_percent = whole(factor * 100);
 }
 
 struct wire_cpu_load
@@ -305,23 +316,28 @@ cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n, size_t n_re
     size_t n_ordered)
 {
 	struct wire_cpu_load load = { .ready = 0 };
-	replica_list full = { 0 }, known = { 0 };
+	/* A witness is full and knows its usual load. A new replica's traffic is no evidence,
+	 * because it may be filling a cache, and would then cause the next doubling itself. */
+	replica_list known = { 0 }, witnesses = { 0 };
+	size_t n_full = 0;
 
 	for (const struct replica_cpu *r = replicas; r < replicas + n; r++) {
-		if (is_full(r->cores, r->request))
-			vec_push(&full, r);
+		n_full += is_full(r->cores, r->request);
 		if (has_usual_load(r))
 			vec_push(&known, r);
+		if (has_usual_load(r) && is_full(r->cores, r->request))
+			vec_push(&witnesses, r);
 	}
 	if (known.n != 0) {
 		load.ready = n_ready;
+		load.full = (double)n_full >= FULL_REPLICAS_SHARE * (double)n_ready ? n_full : 0;
 		load.recent_usage = whole(MEDIAN(&known, recent_cores, UPPER) * CPU_LOAD_PER_CORE);
 		load.usual_usage = whole(MEDIAN(&known, usual_cores, LOWER) * CPU_LOAD_PER_CORE);
 	}
-	if (known.n != 0 && full.n != 0 && (double)full.n >= FULL_REPLICAS_SHARE * (double)n_ready)
-		describe_full(&full, &known, (double)n_ready / (double)MAX(n_ready, n_ordered),
+	if (load.full != 0 && (double)witnesses.n >= WITNESSES_SHARE * (double)n_ready)
+		examine_witnesses(&witnesses, (double)n_ready / (double)MAX(n_ready, n_ordered),
 		    &load);
-	vec_fini(&full);
 	vec_fini(&known);
+	vec_fini(&witnesses);
 	return load;
 }

@@ -37,7 +37,6 @@ struct cpu_interval { /* The rates between two readings. */
 struct cpu_meter {
 	bool has_reading;
 	struct cpu_counters last;
-	double first_s; /* The time of the first reading. */
 	struct cpu_interval recent[CPU_RECENT_READINGS]; /* Newest first. */
 	struct cpu_interval usual[CPU_USUAL_READINGS]; /* The same, but without those of a surge. */
 	unsigned n_recent, n_usual;
@@ -48,7 +47,7 @@ struct cpu_meter {
 /* What a meter knows about its replica. The usual values are 0 until it has seen enough. */
 struct replica_cpu {
 	double cores, bytes_per_s; /* In the last two seconds. */
-	double recent_cores; /* In the last ten seconds. */
+	double recent_cores; /* In the last ten seconds, as far as the traffic explains it. */
 	double usual_cores, usual_bytes_per_s;
 	double usual_age_s; /* The time since the start of the period of the usual values. */
 	double request; /* The cores that count as 100%. A node does not report it. */
@@ -80,7 +79,7 @@ bool replica_cpu_from_value(struct value from, struct replica_cpu *ret);
  * no replica knows its usual load.
  *
  * A replica that is not listed counts as calm, and all amounts are medians. A minority of the
- * replicas can therefore neither make the others count as full nor set the size, whatever their
- * meters report. It can supply the usual load only while the others are too new to know theirs. */
+ * replicas can therefore not make the others count as full, whatever their meters report. Nor can
+ * it forge the traffic or the size, unless it is most of those that know their usual load. */
 struct wire_cpu_load cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n,
     size_t n_ready, size_t n_ordered);

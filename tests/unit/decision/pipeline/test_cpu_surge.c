@@ -157,6 +157,18 @@ TEST(lasting_surge_keeps_its_excess_for_a_minute_and_causes_no_pause)
 	fixture_fini(&w);
 }
 
+TEST(peak_of_over_a_minute_is_no_false_alarm)
+{
+	struct fixture w;
+
+	calm_target(&w, TARGET(CPU, ""));
+	assert_int_equal(surge(&w, 1, 0), 8);
+	assert_int_equal(run(&w, 75, 2 * USUAL, true), 8);
+	assert_int_equal(run(&w, 400, USUAL, false), 4);
+	assert_int_equal(surge(&w, 1, 0), 8);
+	fixture_fini(&w);
+}
+
 TEST(ordinary_scale_in_is_followed_by_no_pause)
 {
 	struct fixture w;

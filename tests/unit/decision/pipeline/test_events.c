@@ -493,7 +493,7 @@ TEST(gauge_surge_waits_for_the_tick_after_a_false_alarm)
 	scale_in_to_two(&w);
 	load(&w, 1600, 1, 200, 0);
 	assert_int_equal(load(&w, 2, 1, 600, 0), 2);
-	load(&w, 400, 1, 200, 0);
+	load(&w, 800, 1, 200, 0);
 	assert_int_equal(load(&w, 2, 1, 600, 0), 6);
 	fixture_fini(&w);
 }

@@ -183,12 +183,51 @@ TEST(new_replicas_count_toward_a_second_doubling)
 	assert_false(run(&f, 2, 1, 1).is_surge);
 }
 
+/* Runs three seconds in which the first three replicas have `traffic`, and the others fill a cache. */
+static bool
+has_surge_with_cold_replicas(struct fleet *f, size_t n, double traffic)
+{
+	f->n = n;
+	for (int s = 0; s < 3; s++)
+		for (size_t i = 0; i < n; i++)
+			run_replica(f, i, 1, i < 3 ? traffic : 7);
+	return read_load(f).is_surge;
+}
+
+TEST(cold_replicas_do_not_cause_the_next_doubling)
+{
+	struct fleet f = calm_fleet(3);
+
+	assert_true(run(&f, 5, 1, 2).is_surge);
+	assert_false(has_surge_with_cold_replicas(&f, 6, 1));
+	/* Persistent connections keep the load on the old replicas. */
+	assert_true(has_surge_with_cold_replicas(&f, 6, 2));
+	assert_false(has_surge_with_cold_replicas(&f, 8, 2));
+}
+
+TEST(frequent_poll_does_not_hide_a_surge)
+{
+	struct fleet f = { .n = 3 };
+
+	for (int s = 0; s < 90; s++)
+		run(&f, 1, USUAL, s % 5 == 0 ? 3 : 1);
+	assert_true(run(&f, 2, 1, 3).is_surge);
+}
+
+TEST(replica_above_its_request_learns_its_usual_load)
+{
+	struct fleet f = { .n = 3 };
+
+	assert_false(run(&f, 60, 1.4, 1).is_surge);
+	assert_true(run(&f, 2, 4.2, 3).is_surge);
+}
+
 TEST(second_doubling_needs_no_rise_beyond_chance)
 {
 	struct fleet f = { .n = 3 };
 
 	for (int s = 0; s < 90; s++)
-		run(&f, 1, USUAL, 0.6 + 0.2 * (s % 5));
+		run(&f, 1, USUAL, 0.6 + 0.2 * (s / 2 % 5));
 	assert_false(run(&f, 2, 1, 1.5).is_surge);
 	assert_true(run(&f, 5, 1, 3).is_surge);
 	f.n = 6;
@@ -223,6 +262,8 @@ TEST(replica_is_followed_until_a_burst_has_shown_its_end)
 	load = run(&f, 60, USUAL, 1);
 	assert_true(load.ready == 3 && load.full == 0);
 	assert_int_equal(load.recent_usage, load.usual_usage);
+	/* After a doubling, each has half of the traffic, and its idle CPU does not count. */
+	assert_int_equal(run(&f, 6, 0.9 * USUAL, 0.5).recent_usage, load.usual_usage / 2);
 	run(&f, CPU_FOLLOW_S - 60, USUAL, 1);
 	assert_int_equal(count_followed(&f), 0);
 }
@@ -264,7 +305,8 @@ TEST(random_arrivals_of_few_calls_are_rarely_a_surge)
 		run(&f, 1, fmin(USUAL * calls / RATE, 1), calls / RATE);
 		n_alarms += !was_followed && count_followed(&f) != 0;
 	}
-	assert_in_range(n_alarms, 0, HOURS);
+	/* The pause after each of those takes a sixth of an hour. */
+	assert_in_range(n_alarms, 0, 3 * HOURS / 2);
 }
 
 TEST(restart_and_gap_are_no_surge)
