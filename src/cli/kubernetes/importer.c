@@ -298,8 +298,11 @@ surge_comment(const struct importer *importer, const struct item *item)
 							   " and settings.scaleUp.stabilization";
 
 	policy_scale_settings(NULL, item->key, item->spec, &settings);
+	if (settings.up_select == SCALE_SELECT_DISABLED)
+		return "This target answers no surge, because its scale-out is disabled.";
 	return arena_printf(item->t.arena,
-	    "To answer a surge of CPU in seconds, delete settings.emulate%s.",
+	    "To answer a surge of CPU in seconds, delete settings.emulate%s. That works in enforce "
+	    "mode, with the chart's nodeAgents.cpuCounters.",
 	    settings.scale_up_stabilization_s != 0 ? stabilization : "");
 }
 

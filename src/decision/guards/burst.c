@@ -42,6 +42,8 @@ burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct 
 	bool has_surge = arrivals->surge > 0 || cpu->surge > 0;
 	bool is_high = has_surge || rates->recent >= b->end_rate;
 	bool is_low = !is_high && rates->recent >= 0;
+	/* The CPU also rises for a job or a cold replica, and the pause covers its next burst. */
+	bool has_returned = b->is_of_cpu ? has_surge : is_high;
 	uint32_t kept = 0;
 
 	if (b->phase != BURST_NONE &&
@@ -58,14 +60,12 @@ burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct 
 	} else if (b->phase == BURST_HIGH && is_low &&
 	    now_ns - b->since_ns >= RECENT_S * NS_PER_S) {
 		enter(b, BURST_ENDED, now_ns);
-	} else if (b->phase == BURST_ENDED && is_high) {
-		/* Bursts that keep coming would each have to wait for new replicas. Those of CPU
-		 * are paused, and must not make the first one after the pause count as a
-		 * repetition. */
+	} else if (b->phase == BURST_ENDED && has_returned) {
+		/* Bursts that keep coming would each have to wait for new replicas. */
 		b->from = 0;
-		enter(b, b->is_of_cpu && !has_surge ? BURST_NONE : BURST_HIGH, now_ns);
+		enter(b, BURST_HIGH, now_ns);
 	}
-	return b->phase == BURST_ENDED ? b->from : kept;
+	return b->phase == BURST_ENDED && !is_high ? b->from : kept;
 }
 
 void

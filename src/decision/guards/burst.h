@@ -10,7 +10,7 @@
  *      +-------------------------------+ +-----------------------------+ |
  *      |     after a minute                  they rise again             |
  *      +-----------------------------------------------------------------+
- *            after two minutes, or if the CPU rises again
+ *            after two minutes
  *
  * In ENDED, the stabilization window keeps only the size from before the burst. A doubling for CPU
  * is a guess, so the window also forgets it after the minute in HIGH, when the ticks can measure

@@ -202,9 +202,9 @@ for_platform_cpu(const struct target_ctx *d, const struct metric_entry *entry,
 	} else if (obstacle == NULL && !has_surge_pause(d)) {
 		r.seconds = 2 + EVENT_S;
 		r.cause = arena_printf(arena,
-		    "replicas double if their traffic exhausts their CPU, but it takes %d s %s",
+		    "replicas double if their traffic exhausts their CPU. It takes %d s %s",
 		    rounded_s(at_tick.seconds),
-		    has_plugin ? "unless the plugin reads CPU counters, as Docker's does" :
+		    has_plugin ? "with a plugin that has no CPU counters; Docker's has them" :
 				 "for pods with hostNetwork");
 	} else if (obstacle != NULL && has_plugin) {
 		r.advice = arena_printf(arena,

@@ -1,6 +1,8 @@
 /* Tests the decision on a surge of CPU, the return after a burst, and the pause. */
 #include "unit/decision/circuit/circuit_fixture.h"
 
+#include "decision/guards/burst.h"
+
 #define WEB "eu/shop/deployment/web"
 #define TARGET(goal, spec) \
 	"{\"key\": \"" WEB "\", \"revision\": 7, \"desired\": 4, \"decided\": {\"revision\": 7}, " \
@@ -155,6 +157,24 @@ TEST(lasting_surge_keeps_its_excess_for_a_minute_and_causes_no_pause)
 	assert_int_equal(run(&w, 400, 1.49 * USUAL, false), 6);
 	assert_int_equal(surge(&w, 1, 0), 12);
 	fixture_fini(&w);
+}
+
+/* Returns the replicas that the stabilization may keep at `at_s`, or 0 for all. */
+static uint32_t
+advance(struct burst *burst, int at_s, struct burst_rates cpu)
+{
+	return burst_advance(burst, &(struct burst_rates){ .recent = -1 }, &cpu, 4,
+	    at_s * NS_PER_S);
+}
+
+TEST(brief_rise_after_a_burst_does_not_keep_its_replicas)
+{
+	struct burst burst = { .phase = BURST_NONE };
+
+	assert_int_equal(advance(&burst, 1, (struct burst_rates){ 4000, 2800, 4000 }), 0);
+	assert_int_equal(advance(&burst, 20, (struct burst_rates){ .recent = 2800 }), 4);
+	assert_int_equal(advance(&burst, 30, (struct burst_rates){ .recent = 5000 }), 0);
+	assert_int_equal(advance(&burst, 40, (struct burst_rates){ .recent = 2800 }), 4);
 }
 
 TEST(peak_of_over_a_minute_is_no_false_alarm)

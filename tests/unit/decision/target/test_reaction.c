@@ -176,7 +176,7 @@ TEST(estimate_is_fast_only_with_counters_and_without_an_obstacle)
 		{ SETTINGS(EMULATE), SLOW, "emulate, and set the chart's", SLOW, "emulate." },
 		{ TARGET(CPU ", \"container\": \"app\"", ""), SLOW, "`container`, and set", SLOW,
 		    "`container`." },
-		{ TARGET(CPU, PLUGIN), FAST, "40 s unless the plugin reads", NULL, NULL },
+		{ TARGET(CPU, PLUGIN), FAST, "40 s with a plugin that has no", NULL, NULL },
 		{ TARGET(CPU, PLUGIN ", \"settings\": {" EMULATE "}"), SLOW,
 		    "emulate, if the plugin", NULL, NULL },
 		{ SETTINGS("\"scale_up\": {\"replicas\": 1}"), SLOW, "chart", FAST, "rate limit" },
