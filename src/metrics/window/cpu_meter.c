@@ -22,8 +22,9 @@ enum {
 #define EXPLAINED_SHARE 0.9 /* Of the CPU in use. Overload itself costs some. */
 #define RISE_FACTOR 1.25 /* Of the usual traffic. A smaller rise would count as ended at once. */
 #define FULL_REPLICAS_SHARE 0.75 /* With fewer, the load is uneven rather than too high. */
-/* Of the ready replicas. The replicas from before a surge therefore double at most twice. */
-#define WITNESSES_SHARE 0.5
+/* Of the ready replicas. After one doubling, those from before the surge are half, less any that
+ * have failed. After a second one they are too few, so a surge cannot feed itself. */
+#define WITNESSES_SHARE 0.4
 #define AMOUNT_MAX 1e15 /* Of an encoded number. */
 
 /* Quantiles */
