@@ -24,14 +24,23 @@ def count_surges(run):
     return sum("in a surge" in decision["reason"] for decision in run["decisions"])
 
 
-@pytest.mark.parametrize("name", ["step", "30_pods", "retries", "http2", "step_5", "docker"])
+@pytest.mark.parametrize("name", ["step", "30_pods", "http2", "step_5", "docker"])
 def test_step_doubles_at_once_and_loses_a_quarter_of_the_calls_of_the_hpa(name):
     run, hpa = play(name), play(name, "hpa")
     assert 0 < run["doubled_s"] <= 10 and run["failed"] <= hpa["failed"] / 4
     assert run["replica_hours"] <= 1.15 * hpa["replica_hours"]
 
 
-@pytest.mark.parametrize("name", ["step", "startup_30s", "30_pods", "step_1.4", "limit_2"])
+def test_step_with_retries_loses_half_of_the_calls_of_the_hpa():
+    """Three tries make the load ninefold, and a surge doubles only twice."""
+    run, hpa = play("retries"), play("retries", "hpa")
+    assert 0 < run["doubled_s"] <= 10 and run["failed"] <= hpa["failed"] / 2
+    assert run["replica_hours"] <= 1.15 * hpa["replica_hours"]
+
+
+@pytest.mark.parametrize(
+    "name", ["step", "startup_30s", "30_pods", "step_1.4", "limit_2", "http2", "queue_at_proxy"]
+)
 def test_peak_is_near_the_need(name):
     assert play(name)["peak"] <= 1.7 * cpu_surges.need(cpu_surges.STEPS[name])
 
