@@ -108,8 +108,8 @@ knows_usual_load(const struct cpu_meter *m)
 	return length_s >= USUAL_MIN_S;
 }
 
-struct replica_cpu
-cpu_meter_read(const struct cpu_meter *m)
+static struct replica_cpu
+read_replica(const struct cpu_meter *m)
 {
 	struct replica_cpu r = { .cores = 0 };
 	struct cpu_interval usual, recent;
@@ -147,13 +147,17 @@ has_traffic_risen(const struct cpu_meter *m, const struct replica_cpu *r)
 	return traffic_factor(r, now) >= RISE_FACTOR && now > r->usual_bytes_per_s + 2 * spread;
 }
 
-/* A new replica has no usual load, but the second doubling needs to know that it is full too. */
-static bool
-may_have_surge(const struct cpu_meter *m)
+/* Follows a full replica if its traffic has risen. A new one cannot tell, but the second doubling
+ * needs to know that it is full too. */
+static void
+follow_full_replica(struct cpu_meter *m)
 {
-	struct replica_cpu r = cpu_meter_read(m);
+	struct replica_cpu r = read_replica(m);
 
-	return !has_usual_load(&r) || has_traffic_risen(m, &r);
+	if (has_usual_load(&r) && !has_traffic_risen(m, &r))
+		return;
+	m->follow_until_s = m->last.time_s + CPU_FOLLOW_S;
+	m->has_risen = has_usual_load(&r);
 }
 
 static void
@@ -193,9 +197,10 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	m->is_full = m->n_recent >= SURGE_READINGS &&
 	    is_full(mean_cores(m->recent, SURGE_READINGS), request);
 	can_surge = m->is_full && usual_age_s(m) <= USUAL_AGE_MAX_S;
-	if (can_surge && may_have_surge(m))
-		m->follow_until_s = now->time_s + CPU_FOLLOW_S;
-	if (!can_surge || !cpu_meter_is_followed(m) || !knows_usual_load(m))
+	m->has_risen &= now->time_s < m->follow_until_s;
+	if (can_surge)
+		follow_full_replica(m);
+	if (!can_surge || !m->has_risen)
 		push_interval(m->usual, &m->n_usual, CPU_USUAL_READINGS, interval);
 }
 
@@ -203,6 +208,17 @@ bool
 cpu_meter_is_followed(const struct cpu_meter *m)
 {
 	return m->n_recent >= SURGE_READINGS && m->last.time_s < m->follow_until_s;
+}
+
+struct replica_cpu
+cpu_meter_read(const struct cpu_meter *m)
+{
+	struct replica_cpu r = read_replica(m);
+
+	/* A replica that is followed only for being new has not passed the test against chance. */
+	return m->has_risen ?
+	    r :
+	    (struct replica_cpu){ .cores = r.cores, .bytes_per_s = r.bytes_per_s };
 }
 
 bool

@@ -42,9 +42,10 @@ struct cpu_meter {
 	unsigned n_recent, n_usual;
 	bool is_full; /* The replica is out of CPU. */
 	double follow_until_s;
+	bool has_risen; /* It is followed for a rise of its traffic, and not for being new. */
 };
 
-/* What a meter knows about its replica. The usual values are 0 until it has seen enough. */
+/* What a meter knows about its replica. All but the first two values are 0 for a new one. */
 struct replica_cpu {
 	double cores, bytes_per_s; /* In the last two seconds. */
 	double recent_cores; /* In the last ten seconds, as far as the traffic explains it. */

@@ -253,6 +253,14 @@ TEST(cold_deployment_is_no_surge)
 		assert_false(run(&f, 1, 1, 1).is_surge);
 }
 
+TEST(noise_of_replicas_that_stay_cold_is_no_surge)
+{
+	struct fleet f = { .n = 3 };
+
+	for (int s = 0; s < 300; s++)
+		assert_false(run(&f, 1, 1, 0.6 + 0.2 * (s / 2 % 5)).is_surge);
+}
+
 TEST(replica_is_followed_until_a_burst_has_shown_its_end)
 {
 	struct fleet f = calm_fleet(3);
