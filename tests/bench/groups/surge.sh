@@ -1,17 +1,18 @@
-# Benchmark group `surge`: a sudden load on real containers and pods behind HAProxy.
+# Benchmark groups `surge` and `cpu-surge`: a sudden load on real containers and pods, behind HAProxy
+# or with only a goal for CPU.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
-# surge_rows NAME [FLAG...]: runs bench_surge.py, with its results in $build/NAME.
+# surge_rows GROUP NAME [FLAG...]: runs the group's script, with its results in $build/NAME.
 surge_rows() {
-	local output=$build/$1 fields
+	local script=bench_${1//-/_}.py output=$build/$2 fields
 	rm -rf "$output"
 	log "the progress log, the series and the decisions will be in $output"
-	builddir=$build python3 "$top/tests/bench/containers/bench_surge.py" "$output" \
-		--seed "${SEED:-1}" --rounds "$rounds" "${@:2}" >surge.out 2>surge.log ||
-		fail "bench_surge.py failed: $(tail -n 5 surge.log)"
+	builddir=$build python3 "$top/tests/bench/containers/$script" "$output" \
+		--seed "${SEED:-1}" --rounds "$rounds" "${@:3}" >surge.out 2>surge.log ||
+		fail "$script failed: $(tail -n 5 surge.log)"
 	while read -r -a fields; do
-		row surge "${fields[@]}"
+		row "$1" "${fields[@]}"
 	done <surge.out
 }
 
@@ -23,6 +24,17 @@ group_surge() {
 	"$top/contrib/peers" docker docker_engine kubernetes kubelet >&2 ||
 		fail "cannot install the peers"
 	# shellcheck disable=SC2086 # SURGE_FLAGS is a list of words.
-	surge_rows surge ${SURGE_FLAGS:-}
-	[ -n "${SURGE_FLAGS:-}" ] || surge_rows surge-steady --parts steady removals --rounds 1
+	surge_rows surge surge ${SURGE_FLAGS:-}
+	[ -n "${SURGE_FLAGS:-}" ] || surge_rows surge surge-steady --parts steady removals --rounds 1
+}
+
+# Only the steps run in every round.
+group_cpu_surge() {
+	prepare regent regentd regent-agent
+	install uwsgi-core uwsgi-plugin-python3
+	"$top/contrib/peers" docker docker_engine kubernetes kubelet coredns metrics_server >&2 ||
+		fail "cannot install the peers"
+	surge_rows cpu-surge cpu-surge-steps --parts step5 step30
+	surge_rows cpu-surge cpu-surge-others --rounds 1 \
+		--parts job download cold garbage neighbor loop flood headroom bursts
 }

@@ -133,21 +133,3 @@ class KubeletCluster(ControlPlane):
 
         for target in follow, serve:
             threading.Thread(target=target, daemon=True).start()
-
-    def start_metrics_server(self):
-        self.spawn(
-            "metrics-server",
-            peers.peer("metrics_server"),
-            *(
-                f"--{purpose}kubeconfig={self.env['KUBECONFIG']}"
-                for purpose in ("", "authentication-", "authorization-")
-            ),
-            "--bind-address=127.0.0.1",
-            f"--secure-port={self.metrics_server.port}",
-            f"--tls-cert-file={self.ca_file}",
-            f"--tls-private-key-file={self.file('server.key')}",
-            "--kubelet-insecure-tls",
-            "--kubelet-preferred-address-types=InternalIP",
-            "--metric-resolution=15s",  # as in its published manifests
-        )
-        self.register_metrics_apis({"metrics.k8s.io": "v1beta1"})

@@ -21,7 +21,6 @@ from harness.kubelet import KERNEL_SETTINGS, KUBELET_CONFIG, POD_NETWORK, PODS_C
 from harness.namespaces import run
 
 GATEWAY = "10.99.0.1"  # The bridge, at which nodes and pods reach the API server and DNS.
-NODES = 3
 # A test can use a ReplicationController as a workload without pods.
 CONTROLLERS = "*,-replicationcontroller"
 
@@ -137,7 +136,7 @@ class Node:
 
 
 class MultiNodeCluster(ControlPlane):
-    """A control plane with CoreDNS, and the `nodes` node-1 to node-3."""
+    """A control plane with CoreDNS, and the `nodes`, by default node-1 to node-3."""
 
     BIND_ADDRESS, ADDRESS_FOR_PODS = "0.0.0.0", "10.96.0.1"  # The network is private.
     API_SERVER_FLAGS = [
@@ -146,9 +145,9 @@ class MultiNodeCluster(ControlPlane):
         "--kubelet-preferred-address-types=InternalIP",
     ]
 
-    def __init__(self, folder, log_folder, images):
+    def __init__(self, folder, log_folder, images, node_count=3):
         super().__init__(folder, log_folder)
-        self.images, self.nodes = images, {}
+        self.images, self.node_count, self.nodes = images, node_count, {}
 
     def start(self):
         ip("link add lan address 02:00:00:00:01:00 up type bridge")
@@ -177,7 +176,7 @@ class MultiNodeCluster(ControlPlane):
             f"--server=https://{GATEWAY}:{self.port}",
             "--tls-server-name=localhost",
         )
-        for number in range(1, NODES + 1):
+        for number in range(1, self.node_count + 1):
             node = Node(self, number)
             self.nodes[node.name] = node
             node.boot()

@@ -160,14 +160,15 @@ def step_chart(trials):
 class Results:
     """The figures of the finished trials."""
 
-    def __init__(self):
+    def __init__(self, figures_of=figures, bounds=BOUNDS):
+        self.figures_of, self.bounds = figures_of, bounds
         self.values, self.units = collections.defaultdict(list), {}
         self.charted_trials = []
 
     def add(self, trial):
         if trial.twin.part == "kubelet":
             self.charted_trials.append(trial)
-        for name, value, unit in figures(trial):
+        for name, value, unit in self.figures_of(trial):
             self.values[trial.twin.part, trial.twin.name, name].append(value)
             self.units[name] = unit
 
@@ -180,7 +181,7 @@ class Results:
     def rows(self):
         """Yields the medians and their ratios. What must never happen is summed over the rounds."""
         for (part, twin, name), values in sorted(self.values.items()):
-            bounds, label = BOUNDS.get(part, {}), f"{twin}.{name}"
+            bounds, label = self.bounds.get(part, {}), f"{twin}.{name}"
             value = sum(values) if bounds.get(label) == 0 else statistics.median(values)
             yield row(f"{part}.{label}", value, self.units[name], bounds.get(label))
             for peer in PEERS.get(twin, ()) if name in ("failed", "cost") else ():

@@ -87,6 +87,5 @@ TWINS = (
     Twin("steady", "regent", event_s=3600, slot_s=QUIET_SLOT_S),
     Twin("removals", "plugin", "fixed", fault="removals", event_s=0, after_s=10),
 )
-PARTS = list(dict.fromkeys(twin.part for twin in TWINS))
 # These need no idle machine. One takes an hour, and the other would delay the starts of replicas.
 SEPARATE_PARTS = "steady", "removals"

@@ -74,6 +74,13 @@ class Trial(Workload):
 
         self.send(work_ms, on_response)
 
+    def load_at(self, second):
+        """Returns the multiple of the base load at that time since the event."""
+        return self.twin.load if 0 <= second < self.twin.event_s else 1
+
+    def work_ms(self, _second, factor):
+        return round(1000 * CALL_S * factor)
+
     async def send_load(self):
         """Sends open-loop Poisson calls, and waits for the last of them."""
         rng, twin, started = random.Random(self.seed), self.twin, time.time()
@@ -81,12 +88,12 @@ class Trial(Workload):
         while (at := self.begin + second) < self.end:
             while at > time.time() or self.is_frozen:
                 await asyncio.sleep(TICK_S - time.monotonic() % TICK_S)
-            work_ms = round(1000 * CALL_S * rng.uniform(0.5, 1.5))
+            work_ms = self.work_ms(second, rng.uniform(0.5, 1.5))
             if at >= started:
                 late_s = time.time() - at - (twin.event_s if "stall" in twin.fault else 0)
                 assert late_s < LATE_MAX_S, "the machine is too busy to send the calls in time"
                 self.try_call(time.time(), work_ms, twin.tries)
-            second += rng.expovariate(RATE * (twin.load if 0 <= second < twin.event_s else 1))
+            second += rng.expovariate(RATE * self.load_at(second))
         await asyncio.sleep(twin.tries * (TIMEOUT_S + max(RETRY_PAUSE_S)))
 
     def start(self):
