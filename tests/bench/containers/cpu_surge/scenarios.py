@@ -36,10 +36,10 @@ def pair(part, **fields):
 
 
 def step(startup_s):
-    """The oracle's twin ends early, because it loses no call once its pods have caught up."""
+    """The oracle's twin ends early. It loses no call once its first pods have caught up."""
     part, fields = f"step{startup_s}", {"load": 3, "startup_s": startup_s}
-    oracle = Twin(part, "oracle", "oracle", event_s=startup_s + 60, room=need(3), **fields)
-    return [oracle, *pair(part, room=14, **fields)]
+    oracle = Twin(part, "oracle", "oracle", event_s=30 + 5 * startup_s, room=need(3), **fields)
+    return [oracle, *pair(part, room=13, **fields)]
 
 
 def attack(part, **fields):
@@ -50,7 +50,7 @@ JOB = {"JOB_S": 3, "JOB_PERIOD_S": 60}
 TWINS = (
     *step(5),
     *step(30),
-    *pair("headroom", load=3, limit=2, room=14),
+    *pair("headroom", load=3, limit=2, event_s=360, room=13),
     *pair("bursts", load=3, lasts_s=10, period_s=120, room=9),
     *attack("job", environment=JOB),
     *attack("download", environment=JOB | {"DOWNLOAD_FROM": "10.99.0.1"}),
