@@ -55,9 +55,10 @@ class Testbed(Runner):
 
     def __init__(self, options, twins):
         super().__init__(options, Results(Trial.figures, BOUNDS))
+        raise_priority()  # Kubernetes inherits this, and the clients then get more.
         self.chart = Chart(f"{self.output}/logs")
         self.platforms = {"chart": self.chart}
-        raise_priority()
+        raise_priority(-15)
         parts = dict.fromkeys(twin.part for twin in twins)
         self.trials = [
             Trial(self, twin, index)

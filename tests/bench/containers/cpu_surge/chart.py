@@ -11,8 +11,10 @@ from harness import namespaces
 from harness.docker_engine import IMAGE, DockerEngine
 from harness.fleet import SOURCE, program
 from harness.kubernetes_nodes import MultiNodeCluster, is_ready
-from surge.runner import CPU_WEIGHT
 
+# Starts of pods must not take the CPU from those that run. With a higher weight, the pods would get
+# nearly all of the benchmark's own weight, and other work on the machine could starve the kubelet.
+PODS_CPU_WEIGHT = 24
 PROGRAMS = "regent", "regentd", "regent-agent"
 # One controller and one scaling agent with small requests leave the node to the trials.
 CHART_PODS = "controller", "agent", "nodeAgents"
@@ -87,8 +89,7 @@ class Chart:
         image = "localhost/regent:this"
         engine.import_image(image, ["sh", *(f"{folder}/{name}" for name in PROGRAMS)])
         self.cluster = cluster = MultiNodeCluster(tempfile.mkdtemp(), logs, [image], 1).start()
-        # Starts of pods must not take the CPU from those that run.
-        next(namespaces.CGROUPS.glob("*/node-1/cpu.shares")).write_text(str(1024 * CPU_WEIGHT))
+        next(namespaces.CGROUPS.glob("*/node-1/cpu.shares")).write_text(str(1024 * PODS_CPU_WEIGHT))
         cluster.start_metrics_server()
         cluster.add_volume("controller")
         cluster.namespace(PROJECT)

@@ -19,7 +19,7 @@ from harness.fleet import write
 from surge import results
 from surge.scalers import sleep_until
 
-CPU_WEIGHT = 64  # Other work on the machine must not look like overload.
+CPU_WEIGHT = 256  # The highest. Other work on the machine must not look like overload.
 SETUP_S = 10  # The least time for the first replicas of a trial to start.
 STARTS_S = 10  # For this time after an event, no other trial is set up.
 LINE_S, SAVE_S, BATCH_S = 10, 120, 0.015
@@ -34,10 +34,10 @@ class BatchingSelector(selectors.EpollSelector):
         return super().select(0)
 
 
-def raise_priority():
+def raise_priority(nice=-10):
     """Keeps starts of containers from delaying this process, and those that it starts later."""
     for thread in os.listdir("/proc/self/task"):
-        os.setpriority(os.PRIO_PROCESS, int(thread), -10)
+        os.setpriority(os.PRIO_PROCESS, int(thread), nice)
 
 
 class Runner:
