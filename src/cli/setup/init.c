@@ -498,8 +498,8 @@ write_project(struct project *p)
 	if (!only_queues)
 		buf_printf(&p->report,
 		    "If your server has a fixed number of workers, %s/regent-agent.yaml shows how "
-		    "HAProxy\nlets Regent react to sudden load within seconds. On Docker, a goal for\n"
-		    "CPU does that without a proxy.\n",
+		    "HAProxy\nlets Regent react to sudden load within seconds.\n"
+		    "On Docker, a goal for CPU does that without a proxy.\n",
 		    dir);
 	command_print(&p->report);
 	return EXIT_OK;

@@ -147,8 +147,8 @@ has_traffic_risen(const struct cpu_meter *m, const struct replica_cpu *r)
 	return traffic_factor(r, now) >= RISE_FACTOR && now > r->usual_bytes_per_s + 2 * spread;
 }
 
-/* Follows a full replica if its traffic has risen. A new one cannot tell, but the second doubling
- * needs to know that it is full too. */
+/* Follows a full replica if its traffic has risen. A new one has no usual traffic, but the second
+ * doubling needs to know that it is full too. */
 static void
 follow_full_replica(struct cpu_meter *m)
 {

@@ -58,8 +58,8 @@ struct replica_cpu {
  * underestimate. If a counter has fallen, the history starts anew. */
 void cpu_meter_add(struct cpu_meter *meter, const struct cpu_counters *counters, double request);
 
-/* Returns true if the replica has had a surge within CPU_FOLLOW_S, or is out of CPU and too new to
- * tell. Only such a replica is worth reporting. */
+/* Returns true if the replica has had a surge within CPU_FOLLOW_S, or is out of CPU and has no
+ * usual load yet. Only such a replica is worth reporting. */
 bool cpu_meter_is_followed(const struct cpu_meter *meter);
 
 /* Returns true if a followed replica is out of CPU, with more than its usual traffic. Only then
