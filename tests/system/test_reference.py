@@ -311,6 +311,8 @@ def test_metrics_and_settings_named_in_the_manual_exist():
         "wait_ms",
         "max_wait_ms",
         "interval_s",
+        "time_s",
+        "used_s",
     }  # Of the client and plugin protocols.
     for path in (
         "src/cli/backtest/simulate_trace.c",
