@@ -184,5 +184,8 @@
 # Enroll as the agent of this pod's Kubernetes node, which determines the id. The value is the controllers' https URL, followed by ca=FILE and by token=FILE with a service account token for the audience regent-enrollment.
 #join-url:
 
+# Detect a surge of CPU in this node's pods. The host's proc and sys/fs/cgroup are mounted below this directory, such as /host. Requires join-url.
+#host-root:
+
 # Allow unencrypted traffic on non-loopback addresses.
 #insecure: false

@@ -117,9 +117,13 @@ static const char *
 find_elsewhere(struct arena *arena, struct value schema, struct value key)
 {
 	struct value fields = declared_fields(schema);
+	const struct value *metrics = value_object_get(fields, value_string_c("metrics"));
 
 	if (value_object_get(fields, key) != NULL)
 		return arena_printf(arena, "input." STR_FMT, STR_ARG(value_str(key)));
+	/* Other objects repeat the names of metrics, but exist only at some evaluations. */
+	if (metrics != NULL && value_object_get(declared_fields(*metrics), key) != NULL)
+		return arena_printf(arena, "input.metrics." STR_FMT, STR_ARG(value_str(key)));
 	for (uint32_t i = 0; i < fields.len; i++)
 		if (value_object_get(declared_fields(fields.pairs[i].val), key) != NULL)
 			return arena_printf(arena, "input." STR_FMT "." STR_FMT,
