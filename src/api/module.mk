@@ -1,5 +1,7 @@
 noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
+	src/api/catalog.c \
+	src/api/catalog.h \
 	src/api/format.c \
 	src/api/format.h \
 	src/api/format_additions.c \
@@ -48,6 +50,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/signing_key.def \
 	src/api/row/last_actuation.def \
 	src/api/row/last_decision.def \
+	src/api/row/layer.def \
 	src/api/row/lease.def \
 	src/api/row/manager.def \
 	src/api/row/manifest.def \

@@ -21,6 +21,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/file.h \
 	src/base/namespace_share.c \
 	src/base/namespace_share.h \
+	src/base/scope.c \
+	src/base/scope.h \
 	src/base/scoped_name.c \
 	src/base/scoped_name.h \
 	src/base/sha256.c \

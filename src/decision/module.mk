@@ -149,6 +149,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/internal.h \
 	src/decision/policy/policy.c \
 	src/decision/policy/policy.h \
+	src/decision/policy/policy_cache.h \
 	src/decision/policy/policy_result.c \
 	src/decision/policy/rollout_rules.c \
 	src/decision/policy/rule_kinds.def \

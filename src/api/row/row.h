@@ -115,6 +115,7 @@ bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 #define ROW_KINDS(K) \
 	K(change, "latest change by a user") \
 	K(last_decision, "latest decision about an object") \
+	K(layer, "bundle that took part in a decision") \
 	K(manager, "custom resource that owns an object") \
 	K(override, "operator override") \
 	K(actuator, "selector of the agent that scales a target") \

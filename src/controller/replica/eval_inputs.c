@@ -87,6 +87,20 @@ stored_bundle_read(struct state_view *view, enum view_disposal disposal, struct 
 	return e;
 }
 
+static enum err
+read_stored_blob(void *view, struct str sha256, struct buf *out, struct diag *diag)
+{
+	uint64_t size;
+
+	return state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, out, &size, diag);
+}
+
+struct blob_reader
+stored_blob_reader(struct state_view *view)
+{
+	return (struct blob_reader){ read_stored_blob, view };
+}
+
 enum err
 compile_archive(struct str archive, struct value external, struct policy **ret,
     struct rego_errors *errors, struct diag *diag)

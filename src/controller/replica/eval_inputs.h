@@ -4,6 +4,7 @@
 #pragma once
 
 #include "decision/pipeline/pipeline.h"
+#include "decision/policy/policy_cache.h"
 #include "storage/state/state.h"
 
 /* Receives one row. The row and the scratch `arena` are valid only during the
@@ -31,6 +32,9 @@ enum view_disposal { VIEW_KEEP, VIEW_CLOSE };
  * Prefer that, because an open view can block the writes of all regions, and unpacking is slow. */
 MUST_CHECK enum err stored_bundle_read(struct state_view *view, enum view_disposal disposal,
     struct str sha256, struct arena *arena, struct bundle *ret, struct diag *diag);
+
+/* Returns a reader of the stored bundles and documents, which borrows `view`. */
+struct blob_reader stored_blob_reader(struct state_view *view);
 
 /* Compiles the bundle of an active row with `external` as data.external. The
  * caller frees the policy. Compile errors go to `errors`. */

@@ -28,6 +28,7 @@
  * policy_new() rejects a bundle with invalid settings. */
 #pragma once
 
+#include "api/catalog.h"
 #include "api/row/scaling_spec.h"
 #include "decision/breaker/breaker.h"
 #include "decision/policy/rules.h"
@@ -56,6 +57,36 @@ MUST_CHECK enum err policy_new(const struct bundle *bundle, struct policy **ret,
 
 /* Frees a policy; `policy` may be NULL. */
 void policy_free(struct policy *policy);
+
+/* One bundle of a policy, compiled alone. The policy owns all members. */
+struct policy_layer {
+	struct scope scope;
+	const char *name; /* The scope as text. It is "" after policy_new(). */
+	uint64_t version, activation;
+	const char *sha256; /* Of the archive. */
+	struct str document_list; /* From catalog_document_list(). */
+	const char *documents; /* The digest of that list, or "" if it is empty. */
+	/* Why the bundle cannot be loaded, or NULL. With an error, the remaining members are not
+	 * set, and the layer counts as one package that has failed. */
+	const char *error;
+	struct rego_policy *rego;
+	struct value data; /* With data.external. */
+	struct rego_precomputed *precomputed; /* Results that depend only on `data`, or NULL. */
+	const char *scaling, *circuit, *request; /* The entry points, such as "data.scaling". */
+};
+
+/* Returns the layer of a level, or NULL. `policy` may be NULL. */
+const struct policy_layer *policy_layer(const struct policy *policy, enum scope_level level);
+
+/* Entry points do not combine. These return the region's layer if it defines the package or has
+ * an error, or else that of "*" on the same terms, or else NULL. `policy` may be NULL. */
+const struct policy_layer *policy_scaling_layer(const struct policy *policy);
+const struct policy_layer *policy_circuit_layer(const struct policy *policy);
+const struct policy_layer *policy_request_layer(const struct policy *policy);
+
+/* Returns the layers as a decision records them (api/row/layer.def), or undefined. The policy owns
+ * the result. `policy` may be NULL. */
+struct value policy_recorded_layers(const struct policy *policy);
 
 /* Returns the compiled modules, which the policy owns. */
 struct rego_policy *policy_rego(const struct policy *policy);
@@ -92,6 +123,10 @@ struct policy_active {
 	uint64_t version, activation; /* From the row of the active bundle; 0 = none. */
 	const char *external; /* Digest of data.external; NULL or "" = none. */
 };
+
+/* Returns `policy`, which may be NULL, with the version of its innermost layer and the latest
+ * activation of any. */
+struct policy_active policy_as_active(const struct policy *policy);
 
 /* Returns the built-in policy (policies/scaling), which is never freed. */
 const struct policy *policy_default(void);

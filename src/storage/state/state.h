@@ -35,6 +35,7 @@
 
 #include "base/name_validation.h"
 #include "regent/version.h"
+#include "api/catalog.h"
 #include "api/format.h"
 #include "api/row/row.h"
 #include "storage/kv/store.h"
@@ -138,6 +139,9 @@ MUST_CHECK enum err state_object_key(struct str text, enum row_object kind,
  * in the error. */
 MUST_CHECK enum err state_name_check(struct str name, const char *label, bool star,
     struct diag *diag);
+
+/* Validates "*", a region, or a namespace of one region. */
+MUST_CHECK enum err state_scope_check(struct scope scope, struct diag *diag);
 
 /* Validates a document path: 1 to STATE_DATA_PARTS_MAX names separated by slashes. */
 MUST_CHECK enum err state_path_check(struct str path, struct diag *diag);
@@ -389,6 +393,16 @@ enum state_table {
 MUST_CHECK enum err state_get(struct state_view *view, enum state_table table, struct str key,
     struct arena *arena, struct value *ret, struct diag *diag);
 
+/* Gets one row of a table whose rows belong to a scope. `name` is the path of a document or the
+ * name of a signing key, and empty for an active bundle, a bundle source and a scope's settings.
+ * Returns ERR_NOTFOUND, naming the object. */
+MUST_CHECK enum err state_get_in_scope(struct state_view *view, enum state_table table,
+    struct scope scope, struct str name, struct arena *arena, struct value *ret, struct diag *diag);
+
+/* Gets a stored bundle version, or returns ERR_NOTFOUND. */
+MUST_CHECK enum err state_get_version(struct state_view *view, struct scope scope, uint64_t version,
+    struct arena *arena, struct row_version *ret, struct diag *diag);
+
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */
 MUST_CHECK enum err state_find_same_name(struct state_view *view, enum state_table table,
@@ -408,7 +422,10 @@ struct state_page {
 
 struct state_list_query {
 	struct str region; /* empty = all; ignored for the audit log */
-	struct str space; /* empty = all; only for role bindings */
+	/* For targets, circuits and role bindings, empty means all namespaces. For rows that belong
+	 * to a scope, it means the region's own, unless `with_namespaces` is set. */
+	struct str space;
+	bool with_namespaces;
 	struct str after; /* start after this key; empty = from the start */
 	struct str cursor; /* `next` of the previous page; overrides `after` */
 	size_t limit; /* 0 = STATE_LIST_MAX */
@@ -444,6 +461,10 @@ MUST_CHECK enum err state_decisions(struct state_view *view,
     const struct state_decision_query *query, struct arena *arena, struct value *ret,
     struct diag *diag);
 
+/* Lists, in `arena`, the active bundles and the documents of all scopes that overlap `scope`. The
+ * view's access has no effect. */
+MUST_CHECK enum err state_catalog(struct state_view *view, struct scope scope, struct arena *arena,
+    struct catalog *ret, struct diag *diag);
 /* Gets a region's active bundle, falling back to "*". Returns ERR_NOTFOUND if
  * there is neither. */
 MUST_CHECK enum err state_active(struct state_view *view, struct str region, struct arena *arena,
