@@ -31,6 +31,8 @@ regent_SOURCES = \
 	src/cli/admin/resource.h \
 	src/cli/admin/roles.c \
 	src/cli/admin/rollout.c \
+	src/cli/admin/scope_options.c \
+	src/cli/admin/scope_options.h \
 	src/cli/admin/signing_keys.c \
 	src/cli/admin/status.c \
 	src/cli/admin/targets.c \

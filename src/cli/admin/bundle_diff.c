@@ -3,17 +3,17 @@
 #include <inttypes.h>
 
 #include "base/text_diff.h"
+#include "cli/admin/scope_options.h"
 #include "cli/backtest/replay.h"
 #include "api/row/row.h"
 
 struct diff_options {
 	struct client_options client;
-	const char *region;
+	const char *region, *space;
 };
 
 static const struct option diff_table[] = {
-	{ "region", 'r', OPTION_TEXT, offsetof(struct diff_options, region), "REGION",
-	    "Compare bundles of this region", NULL },
+	SCOPE_OPTIONS(struct diff_options, "Compare bundles of this region, or of *"),
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -23,7 +23,7 @@ static const struct diff_options defaults = { .region = NULL };
 
 /* -- Fetching versions ---------------------------------------------------- */
 
-/* Fetches the region's active version. */
+/* Fetches the scope's active version. */
 static enum exit_code
 active_version(const struct call *call, uint64_t *ret)
 {
@@ -31,7 +31,8 @@ active_version(const struct call *call, uint64_t *ret)
 	struct row_active active;
 	struct value result;
 	enum exit_code code = client_call(&options->client, call->arena, "bundle show",
-	    OBJECT(call->arena, { "region", value_string_c(options->region) }), STR(""), &result);
+	    scope_args(call->arena, scope_from_options(options->region, options->space)), STR(""),
+	    &result);
 
 	row_active_read(code == EXIT_OK ? result : VALUE_UNDEF, &active);
 	*ret = active.version;
@@ -46,6 +47,7 @@ read_files(const struct call *call, uint64_t version, struct value *ret)
 
 	return client_call(&options->client, call->arena, "dashboard files",
 	    OBJECT(call->arena, { "region", value_string_c(options->region) },
+		{ "namespace", wire_text_c(options->space) },
 		{ "version", wire_u64(call->arena, version) }),
 	    STR(""), ret);
 }
@@ -102,10 +104,10 @@ run_bundle_diff(const struct call *call)
 	uint64_t from = client_parse_version(call->args[0]);
 	uint64_t to = call->n_args > 1 ? client_parse_version(call->args[1]) : 0;
 	struct buf out = { 0 }, backtest_text = { 0 };
-	enum exit_code code = EXIT_OK;
+	enum exit_code code = scope_options_require(call->command, options->region, options->space);
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
+	if (code != EXIT_OK)
+		return code;
 	if (from == 0 || (call->n_args > 1 && to == 0))
 		return command_usage(call->command, "VERSION must be a positive integer");
 	if (to == 0)

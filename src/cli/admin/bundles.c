@@ -4,15 +4,21 @@
 
 #include "api/row/row.h"
 #include "cli/admin/resource.h"
+#include "cli/admin/scope_options.h"
 #include "opa/bundle/bundle.h"
 
 /* clang-format off */
 #define OPTION_VERSION \
 	{ "version", 0, OPTION_ORDINAL, AT(version), "N", \
 	    "Select this bundle version", NULL }
+#define OPTIONS_SCOPE \
+	SCOPE_OPTIONS(struct resource_options, "Select this region, or * for all regions")
 /* clang-format on */
 
-static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option list_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE, OPTION_LIMIT,
+	CLIENT_OPTION_STALE, { 0 } };
+
+static const struct option push_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL,
 	    "Validate the bundle and evaluate it on live input, but do not store it", NULL },
@@ -24,7 +30,7 @@ static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	SIGNING_ALG(struct resource_options, signing),
 	SIGNING_VERIFY_OPTIONS(struct resource_options, signing), { 0 } };
 
-static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option pull_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 1m)", NULL },
@@ -32,37 +38,54 @@ static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	    "Use this folder of the archive as the bundle, such as '*/policies'", NULL },
 	{ 0 } };
 
-static const struct option source_delete_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option source_delete_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 
-static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option version_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION, { 0 } };
 
-static const struct option delete_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option delete_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
 	OPTION_APPROVE(AT(confirm.rollout.approve)), { 0 } };
 
-static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option activate_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
 	CONFIRM_OPTIONS(struct resource_options, confirm),
 	ROLLOUT_OPTIONS(struct resource_options, confirm.rollout), { 0 } };
 
-static const struct option one_version_table[] = { CLIENT_OPTIONS, OPTION_REGION, OPTION_VERSION,
+static const struct option one_version_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE, OPTION_VERSION,
 	CLIENT_OPTION_STALE, { 0 } };
 
-/* Appends a sentence about the bundle that applies in `region`. */
-static void
-describe_active(const char *region, const struct row_active *active, struct buf *out)
+static struct scope
+selected_scope(const struct call *call)
 {
-	if (!active->known)
-		buf_printf(out,
-		    "No bundle is active in region %s, so the default behavior applies.\n", region);
-	else
-		buf_printf(out, "Version %" PRIu64 "%s is active in region %s.\n", active->version,
-		    str_eq_c(active->region, region) ? "" : " of the default bundle (*)", region);
+	const struct resource_options *options = call->options;
+
+	return scope_from_options(options->region, options->space);
 }
 
-/* Reads the bundle that applies in the region. Returns false, without a message, on a failure. */
+static enum exit_code
+require_scope(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+
+	return scope_options_require(call->command, options->region, options->space);
+}
+
+/* Appends a sentence about the active bundle of the selected scope. */
+static void
+describe_active(const struct call *call, const struct row_active *active, struct buf *out)
+{
+	const char *scope = scope_describe(call->arena, selected_scope(call));
+
+	if (active->known)
+		buf_printf(out, "Version %" PRIu64 " is active in %s.\n", active->version, scope);
+	else
+		buf_printf(out, "No bundle is active in %s. Those of other scopes still apply.\n",
+		    scope);
+}
+
+/* Reads the active bundle of the selected scope. Returns false, without a message, on a failure. */
 static bool
 read_active(const struct call *call, struct row_active *ret)
 {
@@ -73,7 +96,7 @@ read_active(const struct call *call, struct row_active *ret)
 
 	client_capture_errors(&ignored);
 	code = client_call(&options->client, call->arena, "bundle show",
-	    OBJECT(call->arena, { "region", value_string_c(options->region) }), STR(""), &row);
+	    scope_args(call->arena, selected_scope(call)), STR(""), &row);
 	client_capture_errors(NULL);
 	buf_fini(&ignored);
 	row_active_read(row, ret);
@@ -99,8 +122,10 @@ run_and_report_active(const struct call *call, enum exit_code (*run)(const struc
 	struct call inner = *call;
 	struct row_active active;
 	struct buf text = { 0 };
-	enum exit_code code;
+	enum exit_code code = require_scope(call);
 
+	if (code != EXIT_OK)
+		return code;
 	capturing.client.json_out = &result;
 	inner.options = &capturing;
 	code = run(&inner);
@@ -110,6 +135,7 @@ run_and_report_active(const struct call *call, enum exit_code (*run)(const struc
 	}
 	if (active.known)
 		summary = OBJECT(call->arena, { "region", value_string(active.region) },
+		    { "namespace", wire_text(active.namespace) },
 		    { "version", wire_u64(call->arena, active.version) });
 	if (result.tag == VALUE_OBJECT) {
 		show_value(&options->client,
@@ -117,7 +143,7 @@ run_and_report_active(const struct call *call, enum exit_code (*run)(const struc
 			summary));
 		return code;
 	}
-	describe_active(options->region, &active, &text);
+	describe_active(call, &active, &text);
 	(code == EXIT_OK ? command_print : command_print_error)(&text);
 	buf_fini(&text);
 	return code;
@@ -152,8 +178,6 @@ push_bundle(const struct call *call)
 	struct diag diag = { 0 };
 	enum exit_code code = EXIT_OK;
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
 	if (options->no_activate && rollout_flags_given(&options->confirm.rollout))
 		return command_usage(call->command,
 		    "--no-activate starts no rollout; pass the rollout flags to `regent bundle "
@@ -166,7 +190,7 @@ push_bundle(const struct call *call)
 	}
 	if (!options->no_activate)
 		code = confirm_check_warnings(&options->confirm, &client, call->arena,
-		    options->region, buf_str(&archive));
+		    selected_scope(call), buf_str(&archive));
 	if (code == EXIT_OK)
 		code = confirm_and_call(&options->confirm, &client, call->arena, "bundle push",
 		    resource_args(call,
@@ -179,10 +203,20 @@ push_bundle(const struct call *call)
 }
 
 static enum exit_code
+list_in_scope(const struct call *call, const char *cmd, const struct show_column columns[])
+{
+	const struct resource_options *options = call->options;
+	enum exit_code code = scope_options_check(call->command, options->region, options->space);
+
+	return code == EXIT_OK ? resource_list(call, cmd, columns) : code;
+}
+
+static enum exit_code
 run_bundle_source_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
+		{ "NAMESPACE", "namespace", false },
 		{ "URL", "source.url", false },
 		{ "FOLDER", "source.folder", false },
 		{ "REVISION", "revision", false },
@@ -194,7 +228,7 @@ run_bundle_source_list(const struct call *call)
 		{ NULL, NULL, false },
 	};
 
-	return resource_list(call, "bundle source list", columns);
+	return list_in_scope(call, "bundle source list", columns);
 }
 
 static enum exit_code
@@ -202,8 +236,8 @@ run_bundle_source_set(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
+	if (require_scope(call) != EXIT_OK)
+		return EXIT_USAGE;
 	return resource_call_and_print(call, "bundle source set",
 	    FIELDS({ "url", value_string_c(call->args[0]) },
 		{ "folder", wire_text_c(options->folder) },
@@ -215,6 +249,7 @@ run_bundle_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
+		{ "NAMESPACE", "namespace", false },
 		{ "VERSION", "version", false },
 		{ "ACTIVE", "active", false },
 		{ "REVISION", "activation", false },
@@ -226,16 +261,16 @@ run_bundle_list(const struct call *call)
 		{ NULL, NULL, false },
 	};
 
-	return resource_list(call, "bundle list", columns);
+	return list_in_scope(call, "bundle list", columns);
 }
 
 static enum exit_code
-run_in_region(const struct call *call, const char *cmd)
+run_in_scope(const struct call *call, const char *cmd)
 {
 	const struct resource_options *options = call->options;
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
+	if (require_scope(call) != EXIT_OK)
+		return EXIT_USAGE;
 	return resource_call_and_print(call, cmd,
 	    FIELDS({ "approve", wire_text_c(options->confirm.rollout.approve) }));
 }
@@ -243,13 +278,13 @@ run_in_region(const struct call *call, const char *cmd)
 static enum exit_code
 run_bundle_source_delete(const struct call *call)
 {
-	return run_in_region(call, "bundle source delete");
+	return run_in_scope(call, "bundle source delete");
 }
 
 static enum exit_code
 run_bundle_show(const struct call *call)
 {
-	return run_in_region(call, "bundle show");
+	return run_in_scope(call, "bundle show");
 }
 
 static enum exit_code
@@ -257,8 +292,6 @@ activate_bundle(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
 	if (options->version == 0)
 		return command_usage(call->command, "--version is required");
 	return confirm_and_call(&options->confirm, &options->client, call->arena, "bundle activate",
@@ -268,7 +301,7 @@ activate_bundle(const struct call *call)
 static enum exit_code
 roll_back_bundle(const struct call *call)
 {
-	return run_in_region(call, "bundle rollback");
+	return run_in_scope(call, "bundle rollback");
 }
 
 static enum exit_code
@@ -292,7 +325,7 @@ run_bundle_rollback(const struct call *call)
 static enum exit_code
 run_bundle_delete(const struct call *call)
 {
-	return run_in_region(call, "bundle delete");
+	return run_in_scope(call, "bundle delete");
 }
 
 RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
@@ -304,7 +337,7 @@ const struct command command_bundle_source_set = {
 	.arguments = "URL",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "Poll a URL for a region's bundle",
+	.summary = "Poll a URL for the bundle of a scope",
 	.about =
 	    "The leader polls the URL, then validates, stores and activates each new bundle as "
 	    "bundle push does. If a bundle cannot be fetched or is rejected, the active version is "
@@ -320,8 +353,8 @@ const struct command command_bundle_source_set = {
 RESOURCE_COMMAND(bundle_source_delete, "bundle source delete", "", 0,
     "Stop polling, and keep the active version", source_delete_table);
 RESOURCE_COMMAND(bundle_source_list, "bundle source list", "", 0,
-    "List bundle sources and their last errors", resource_list_table);
-RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", resource_list_table);
+    "List bundle sources and their last errors", list_table);
+RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", list_table);
 RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
     "Show the active bundle version, or the one given by --version", one_version_table);
 RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0,
@@ -329,4 +362,4 @@ RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0,
 RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
     "Roll back to the policy that applied before", version_table);
 RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,
-    "Delete one bundle version, or all versions of a region", delete_table);
+    "Delete one bundle version, or all versions of a scope", delete_table);

@@ -91,7 +91,7 @@ compile_exceeds_limit(const struct bundle *bundle)
 
 enum exit_code
 confirm_check_warnings(const struct confirm_options *confirm, const struct client_options *options,
-    struct arena *arena, const char *region, struct str archive)
+    struct arena *arena, struct scope scope, struct str archive)
 {
 	const struct bundle_options opts = { .unverified = true };
 	struct rego_errors errors = { .arena = arena }, warnings = { .arena = arena };
@@ -102,7 +102,7 @@ confirm_check_warnings(const struct confirm_options *confirm, const struct clien
 	if (bundle_read_archive_with(arena, archive, &opts, &bundle, NULL) != OK ||
 	    compile_exceeds_limit(&bundle))
 		return EXIT_OK; /* the controller reports the error */
-	code = static_check_fetch_metrics(arena, options, region, &check.custom_metrics);
+	code = static_check_fetch_metrics(arena, options, scope, &check.custom_metrics);
 	if (code != EXIT_OK || policy_check_sources(&bundle, &check) != OK || warnings.list.n == 0)
 		return code;
 	static_check_print_warnings(&warnings);

@@ -3,6 +3,7 @@
  * confirms any warnings. */
 #pragma once
 
+#include "base/scope.h"
 #include "cli/client/client.h"
 #include "cli/rollout/flags.h"
 
@@ -41,7 +42,7 @@ struct confirm_options {
 #define CONFIRM_ABOUT \
 	"Before activation, the controller performs a dry run: it evaluates " \
 	"the new version once against the live input of every target and " \
-	"circuit in the region. A harmful version is held: nothing changes " \
+	"circuit in the scope. A harmful version is held: nothing changes " \
 	"unless you pass --approve, or a rollout judges it. Other evaluation " \
 	"errors, undefined results, results that differ widely from the " \
 	"active version's and the warnings of regent policy check are " \
@@ -55,7 +56,7 @@ bool confirm_prompt(const char *question);
 /* Prints the warnings of the static check for the bundle in `archive`; the controller reports its
  * errors. Returns EXIT_REFUSED if there are warnings and --strict is set or the user declines. */
 MUST_CHECK enum exit_code confirm_check_warnings(const struct confirm_options *confirm,
-    const struct client_options *options, struct arena *arena, const char *region,
+    const struct client_options *options, struct arena *arena, struct scope scope,
     struct str archive);
 
 /* Sends the request `cmd` and prints its result. Dry run warnings go to

@@ -3,13 +3,14 @@
 #include <stdio.h>
 
 #include "cli/admin/confirm.h"
+#include "cli/admin/scope_options.h"
 
 enum { DOCUMENT_BYTES_MAX = 1 << 20 };
 
 struct data_options {
 	struct client_options client;
 	struct confirm_options confirm;
-	const char *region, *note, *approve;
+	const char *region, *space, *note, *approve;
 	uint64_t limit, version;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	int64_t every_ns;
@@ -18,16 +19,14 @@ struct data_options {
 
 #define AT(field) offsetof(struct data_options, field)
 /* clang-format off */
-#define OPTION_REGION \
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "Select the documents of this region (default: those shared by all " \
-	    "regions)", NULL }
+#define OPTIONS_SCOPE \
+	SCOPE_OPTIONS(struct data_options, "Select this region (default: *, for all regions)")
 #define OPTION_NOTE \
 	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", \
 	    "Record a reason in the audit log", NULL }
 #define OPTION_VERSION(help) { "version", 0, OPTION_NUMBER, AT(version), "N", help, NULL }
 #define CHANGE_OPTIONS \
-	CLIENT_OPTIONS, OPTION_REGION, OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, \
+	CLIENT_OPTIONS, OPTIONS_SCOPE, OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, \
 	CONFIRM_OPTION_STRICT(struct data_options, confirm), \
 	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL, \
 	    "Show the effect on decisions, and change nothing", NULL }, \
@@ -35,23 +34,23 @@ struct data_options {
 	    "Apply the change even if it would be held", NULL }
 /* clang-format on */
 
-static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option list_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", "Show at most N rows (default all)", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
-static const struct option history_table[] = { CLIENT_OPTIONS, OPTION_REGION, CLIENT_OPTION_STALE,
+static const struct option history_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE, CLIENT_OPTION_STALE,
 	{ 0 } };
-static const struct option show_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option show_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_VERSION("Show this version (default: the active one)"), CLIENT_OPTION_STALE, { 0 } };
-static const struct option rollback_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option rollback_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_VERSION("Return to this version (default: the previous one)"),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
-static const struct option approve_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option approve_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_VERSION("Fail unless this version is the held one"),
 	OPTION_IF_REVISION(AT(if_revision)),
 	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", "Record a reason in the audit log (required)",
 	    NULL },
 	{ 0 } };
-static const struct option reject_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option reject_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_VERSION("Fail unless this version is the held one"),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 static const struct option delete_table[] = { CHANGE_OPTIONS,
@@ -60,7 +59,7 @@ static const struct option delete_table[] = { CHANGE_OPTIONS,
 	{ 0 } };
 static const struct option put_table[] = { CHANGE_OPTIONS, OPTION_NEW_REGION(AT(new_region)),
 	{ 0 } };
-static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option pull_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
 	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 5m)", NULL },
@@ -77,7 +76,8 @@ request_args(const struct call *call, struct value extra)
 {
 	const struct data_options *options = call->options;
 	struct value args = OBJECT(call->arena, { "region", wire_text_c(options->region) },
-	    { "note", wire_text_c(options->note) }, { "approve", wire_text_c(options->approve) },
+	    { "namespace", wire_text_c(options->space) }, { "note", wire_text_c(options->note) },
+	    { "approve", wire_text_c(options->approve) },
 	    { "purge", options->purge ? value_bool(true) : VALUE_UNDEF },
 	    { "version",
 		options->version == 0 ? VALUE_UNDEF : wire_u64(call->arena, options->version) },
@@ -233,6 +233,7 @@ run_data_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
+		{ "NAMESPACE", "namespace", false },
 		{ "PATH", "path", false },
 		{ "VERSION", "version", false },
 		{ "HELD", "held.version", false },
@@ -257,11 +258,20 @@ run_data_list(const struct call *call)
 
 /* -- Command definitions -------------------------------------------------- */
 
+static enum exit_code
+check_scope(const struct call *call)
+{
+	const struct data_options *options = call->options;
+
+	return scope_options_check(call->command, options->region, options->space);
+}
+
 #define ABOUT_DATA \
 	"Data documents hold slowly changing external data, such as calendars " \
 	"or lists of degraded services. Policies read the document at PATH " \
-	"a/b as data.external.a.b. A regional document takes precedence over " \
-	"a shared one at the same path. The tests of the active bundles run " \
+	"a/b as data.external.a.b. A bundle reads the documents of its own " \
+	"scope, and then those of outer scopes; a namespace's bundle reads outer " \
+	"ones only under shared/. The tests of the scope's active bundle run " \
 	"against a document before it is stored. If a test fails or the " \
 	"document conflicts with a rule, the document is rejected and the " \
 	"previous one is kept. " ABOUT_HOLD
@@ -272,6 +282,10 @@ run_data_list(const struct call *call)
 	"The default timeout is 1m."
 
 #define DATA(ident, words, arguments_, n, summary_, about_, table) \
+	static enum exit_code check_and_run_##ident(const struct call *call) \
+	{ \
+		return check_scope(call) == EXIT_OK ? run_##ident(call) : EXIT_USAGE; \
+	} \
 	const struct command command_##ident = { \
 		.name = words, \
 		.arguments = arguments_, \
@@ -282,7 +296,7 @@ run_data_list(const struct call *call)
 		.options = table, \
 		.defaults = &defaults, \
 		.options_size = sizeof(struct data_options), \
-		.run = run_##ident, \
+		.run = check_and_run_##ident, \
 	}
 
 DATA(data_put, "data put", "PATH FILE", 2, "Create or replace a data document from JSON or YAML",

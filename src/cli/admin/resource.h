@@ -32,8 +32,7 @@ struct resource_options {
 /* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "Select this region; * is the default for regions without their " \
-	    "own bundle", NULL }
+	    "Select this region", NULL }
 
 #define OPTION_NOTE \
 	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", \

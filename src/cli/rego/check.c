@@ -156,8 +156,8 @@ check_compiled(const struct call *call, const struct rego_policy *policy,
 	if (is_foreign)
 		return EXIT_OK;
 	if (options->region != NULL)
-		code = static_check_fetch_metrics(call->arena, &client, options->region,
-		    &check.custom_metrics);
+		code = static_check_fetch_metrics(call->arena, &client,
+		    REGION_SCOPE(str_from_c(options->region)), &check.custom_metrics);
 	if (code != EXIT_OK)
 		return code;
 	if (check_for_regent(call->arena, policy, paths->loaded_bundles, &check) != OK)

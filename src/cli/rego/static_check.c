@@ -14,9 +14,10 @@ add_names(struct arena *arena, struct value names, struct value *all)
 
 enum exit_code
 static_check_fetch_metrics(struct arena *arena, const struct client_options *options,
-    const char *region, struct value *ret)
+    struct scope scope, struct value *ret)
 {
-	struct wire_field args[] = { { "region", value_string_c(region) }, { 0 } };
+	struct wire_field args[] = { { "region", value_string(scope.region) },
+		{ "namespace", wire_text(scope.namespace) }, { 0 } };
 	struct client_rows rows;
 	enum exit_code code = client_list(options, arena, "target list", wire_object(arena, args),
 	    0, &rows);

@@ -181,6 +181,35 @@ describe_scope(struct arena *arena, struct str region, struct str space)
 	    arena_printf(arena, "%s, namespace " STR_FMT, text, STR_ARG(space));
 }
 
+/* Returns advice for a caller who has omitted --namespace, and has the command's role in a
+ * namespace. Otherwise returns "". */
+static const char *
+suggest_namespace(struct request *request, struct str region)
+{
+	const struct state_access *access = request->access;
+	bool is_global = str_eq_c(region, "*");
+
+	if (request->command->scope != SCOPE_NAMESPACE || request->routing.namespace.len != 0)
+		return "";
+	for (size_t i = 0; access != NULL && i < access->grants.n; i++) {
+		const struct row_grant *grant = &access->grants.items[i];
+		bool is_everywhere = str_eq_c(grant->region, "*");
+
+		if (grant->namespace.len == 0 || grant->role < request->command->role)
+			continue;
+		if (is_global)
+			return arena_printf(request->arena,
+			    ": for your namespace, use --region " STR_FMT " --namespace " STR_FMT,
+			    STR_ARG(is_everywhere ? STR("REGION") : grant->region),
+			    STR_ARG(grant->namespace));
+		if (is_everywhere || str_eq(grant->region, region))
+			return arena_printf(request->arena,
+			    ": for your namespace, add --namespace " STR_FMT,
+			    STR_ARG(grant->namespace));
+	}
+	return "";
+}
+
 /* Compares the caller's `role` in a scope with the one that the command needs. */
 static enum err
 check_role(struct request *request, int role, struct str region, struct str space,
@@ -190,14 +219,15 @@ check_role(struct request *request, int role, struct str region, struct str spac
 
 	if (role >= (int)command->role)
 		return OK;
-	return err_set(diag, ERR_DENIED, "%s requires the role %s in %s; " STR_FMT " %s%s %s",
+	return err_set(diag, ERR_DENIED, "%s requires the role %s in %s; " STR_FMT " %s%s %s%s",
 	    command->name, row_enum_name(ROW_ENUM_role, (int)command->role),
 	    describe_scope(request->arena, region, space), STR_ARG(request->principal),
 	    role == STATE_NO_ROLE ? "has no role" : "is ",
 	    role == STATE_NO_ROLE ? "" : row_enum_name(ROW_ENUM_role, role),
 	    space.len == 0 && state_access_any_role(request->access, region) > role ?
 		"there, except in single namespaces" :
-		"there");
+		"there",
+	    suggest_namespace(request, region));
 }
 
 static enum err
