@@ -14,7 +14,7 @@
 enum {
 	SP_DEFAULT_PORT = 7410,
 	SP_ADDRESS_MAX = 264, /* buffer size for HOST:PORT */
-	SP_REQUESTS_MAX = 7, /* pending requests per client */
+	SP_REQUESTS_MAX = 10, /* pending requests per client */
 };
 
 struct sp_client;

@@ -499,6 +499,22 @@ bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out, str
 	return e;
 }
 
+enum err
+bundle_unpack_files(struct arena *arena, struct str bytes, struct value *ret, struct diag *diag)
+{
+	struct bundle_files files = { .arena = arena };
+	enum err e = bundle_unpack(&files, bytes, diag);
+	struct value_pair *pairs = arena_array(arena, files.list.n, sizeof(*pairs));
+
+	for (size_t i = 0; i < files.list.n; i++)
+		pairs[i] = (struct value_pair){ value_string_c(files.list.items[i].path),
+			value_string(files.list.items[i].content) };
+	if (e == OK)
+		*ret = value_object_from(pairs, files.list.n);
+	bundle_files_fini(&files);
+	return e;
+}
+
 /* Adds the files in the order in which the signature lists them. */
 static MUST_CHECK enum err
 add_parts(const struct bundle_parts *parts, struct bundle_files *files, struct diag *diag)

@@ -130,6 +130,11 @@ MUST_CHECK enum err bundle_pack_path(const char *path, const struct bundle_optio
 MUST_CHECK enum err bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
     struct diag *diag);
 
+/* Reads the files of a .tar.gz into `arena`, without parsing them, as an object from paths to
+ * contents. Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
+MUST_CHECK enum err bundle_unpack_files(struct arena *arena, struct str bytes, struct value *ret,
+    struct diag *diag);
+
 /* The subdirectories assigned to bundles that are being merged. */
 struct bundle_prefixes {
 	VEC(const char *) list; /* Pairs of path and prefix. */
