@@ -118,6 +118,8 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/rollout.c \
 	src/storage/state/row.c \
 	src/storage/state/decision_args.def \
+	src/storage/state/scopes.c \
+	src/storage/state/scopes.h \
 	src/storage/state/signing_keys.c \
 	src/storage/state/state.c \
 	src/storage/state/state.h \

@@ -233,7 +233,7 @@ validate_job(void *data)
 	struct submission *submission = data;
 	const struct document *d = &submission->document;
 	struct region_check check = { .submission = submission,
-		.change = { d->region, d->path, VALUE_UNDEF } };
+		.change = { REGION_SCOPE(d->region), d->path, VALUE_UNDEF } };
 	struct value history = VALUE_UNDEF;
 	struct diag diag = { 0 };
 	enum err e;
@@ -526,9 +526,8 @@ list_versions(struct request *request, struct state_view *view, struct value *re
 	struct arena *arena = request->arena;
 	struct data_history history;
 	struct value row, *items;
-	enum err e = state_data_history(view,
-	    document_key(arena, region_or_default(request), get_document_args(request).path), arena,
-	    &row, diag);
+	enum err e = state_data_history(view, REGION_SCOPE(region_or_default(request)),
+	    get_document_args(request).path, arena, &row, diag);
 
 	if (e != OK)
 		return e;

@@ -46,6 +46,7 @@ upload_next(struct upload *upload)
 		    upload->range.first + upload->next / STATE_CHUNK_SIZE)));
 	if (upload->next == 0) {
 		command.upload_region = upload->range.region;
+		command.upload_namespace = upload->range.namespace;
 		command.upload_size = upload->range.bytes.len;
 	}
 	upload->next += command.body.len;

@@ -9,6 +9,7 @@ struct blob_range {
 	struct str bytes; /* not empty */
 	uint64_t first; /* index of the first chunk in `bytes` */
 	struct str region; /* whose quota the bytes count toward; may be empty */
+	struct str namespace; /* likewise, within that region */
 };
 
 /* Proposes the chunks one at a time. Calls `done` once, with the result of the

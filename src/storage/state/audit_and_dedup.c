@@ -266,8 +266,8 @@ dedup_put(struct apply *a, const struct state_command *c, const struct state_res
 
 /* Audit log */
 
-/* Returns the subject of a command: its object key, user, agent, region-qualified
- * name or region. */
+/* Returns the subject of a command: its object key, user, agent, name within a
+ * scope, or scope. */
 static struct value
 audit_subject(struct apply *a, const struct args_common *common)
 {
@@ -275,13 +275,15 @@ audit_subject(struct apply *a, const struct args_common *common)
 
 	for (size_t i = 0; common->region.p != NULL && i < ARRAY_LEN(parts); i++)
 		if (parts[i].p != NULL)
-			return value_string_c(arena_printf(a->arena, STR_FMT "/" STR_FMT,
-			    STR_ARG(common->region), STR_ARG(parts[i])));
+			return value_string_c(scope_row_name(a->arena, SCOPE_OF(*common),
+			    parts[i]));
 	if (common->agent.p != NULL && common->key.p == NULL)
 		return value_string(common->agent);
 	if (common->principal.p != NULL)
 		return value_string(common->principal);
-	return wire_text(common->key.p != NULL ? common->key : common->region);
+	if (common->key.p != NULL || common->region.p == NULL)
+		return wire_text(common->key);
+	return value_string_c(scope_text(a->arena, SCOPE_OF(*common)));
 }
 
 enum { AUDIT_SPEC_MAX = 512 }; /* largest spec copied into the audit log, in bytes */
@@ -307,7 +309,7 @@ audit_args(struct apply *a, const struct state_command *c, const struct args_com
 {
 	static const char *const names[] = { "version", "activate", "replicas", "state", "for_ns",
 		"url", "folder", "every_ns", "sha256", "by_ns", "step", "verdict", "next",
-		"approve", "spec" };
+		"approve", "exempt", "spec" };
 	static const char *const staging[] = { "mode", "rules" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */

@@ -312,7 +312,7 @@ verify_version(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_version_read(value, &row);
-	*ret = key_from_version(row.region, row.version);
+	*ret = key_from_version(SCOPE_OF(row), row.version);
 	e = require_region(v, row.region);
 	return e == OK ? require_blob(v, row.sha256, row.size) : e;
 }

@@ -4,7 +4,7 @@
  * activation pushes the version that it replaces. A rollback pops one and
  * discards the version that it leaves. A default rollback therefore never
  * selects a version that was never active, and never undoes another rollback.
- * Below the stack lies what applied before the first push: the bundle of "*", or none. */
+ * Below the stack lies the state before the first push, in which the scope has no bundle. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
@@ -32,9 +32,9 @@ active_get(struct store_txn *txn, struct str region, struct arena *arena, struct
 }
 
 enum err
-active_get_own(struct apply *a, struct str region, struct row_active *ret)
+active_get_own(struct apply *a, struct scope scope, struct row_active *ret)
 {
-	struct store_key key = key_from_text(region);
+	struct store_key key = key_from_scope(scope);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_ACTIVE, &key, a->arena, &row, a->diag);
 
@@ -43,13 +43,13 @@ active_get_own(struct apply *a, struct str region, struct row_active *ret)
 }
 
 enum err
-active_delete(struct apply *a, struct str region)
+active_delete(struct apply *a, struct scope scope)
 {
-	struct store_key key = key_from_text(region);
+	struct store_key key = key_from_scope(scope);
 	enum err e = store_delete(a->txn, STORE_ACTIVE, &key, a->diag);
 
 	if (e == OK)
-		feed_record_change(a, region, "bundle", region);
+		feed_record_bundle(a, scope);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -109,12 +109,12 @@ activate_version(struct apply *a, const struct row_version *version, const struc
     bool rollback, struct str note, struct value *ret)
 {
 	struct value number = wire_u64(a->arena, version->version);
-	struct str region = version->region;
-	struct store_key key = key_from_text(region);
+	struct scope scope = SCOPE_OF(*version);
+	struct store_key key = key_from_scope(scope);
 	struct value revision = wire_u64(a->arena, a->revision), row;
 	enum err e;
 
-	row = ROW_WRITE(a->arena, active, .region = value_string(region), .version = number,
+	row = ROW_WRITE(a->arena, active, SCOPE_FIELDS(scope), .version = number,
 	    .sha256 = value_string(version->sha256), .size = wire_u64(a->arena, version->size),
 	    .activation = revision, .revision = revision, .time = value_int(a->time),
 	    .user = value_string(a->principal), .note = wire_text(note),
@@ -126,24 +126,23 @@ activate_version(struct apply *a, const struct row_version *version, const struc
 	e = row_put(a->txn, STORE_ACTIVE, &key, row, a->diag);
 	if (e != OK)
 		return e;
-	feed_record_change(a, region, "bundle", region);
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(region), .version = number,
+	feed_record_bundle(a, scope);
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(scope), .version = number,
 	    .activation = revision);
 	return OK;
 }
 
 enum err
-version_get(struct apply *a, struct str region, uint64_t version, struct row_version *ret)
+version_get(struct apply *a, struct scope scope, uint64_t version, struct row_version *ret)
 {
-	struct store_key key = key_from_version(region, version);
+	struct store_key key = key_from_version(scope, version);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_VERSION, &key, a->arena, &row, a->diag);
 
 	row_version_read(row, ret);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "region " STR_FMT " has no bundle version %llu", STR_ARG(region),
-		    (unsigned long long)version);
+		return err_set(a->diag, ERR_NOTFOUND, "%s has no bundle version %llu",
+		    scope_describe(a->arena, scope), (unsigned long long)version);
 	return e;
 }
 
@@ -156,15 +155,15 @@ apply_activate_bundle(struct apply *a, const struct state_command *c, struct val
 	enum err e;
 
 	args_activate_bundle_read(c->args, &args);
-	e = version_get(a, args.region, args.version, &version);
+	e = version_get(a, SCOPE_OF(args), args.version, &version);
 	if (e == OK)
-		e = active_get_own(a, args.region, &old);
+		e = active_get_own(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
 	if (value_defined(args.staging))
 		old.staging = args.staging;
 	if (old.version == version.version) {
-		*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+		*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(args)),
 		    .version = wire_u64(a->arena, old.version),
 		    .activation = wire_u64(a->arena, old.activation));
 		return OK;
@@ -174,11 +173,11 @@ apply_activate_bundle(struct apply *a, const struct state_command *c, struct val
 
 /* Gets the newest version below `below`, or returns ERR_NOTFOUND. */
 static enum err
-version_before(struct apply *a, struct str region, uint64_t below, struct row_version *ret)
+version_before(struct apply *a, struct scope scope, uint64_t below, struct row_version *ret)
 {
 	struct value row = VALUE_UNDEF;
-	struct store_key prefix = key_from_text(region);
-	struct store_key from = key_from_version(region, below);
+	struct store_key prefix = key_from_scope(scope);
+	struct store_key from = key_from_version(scope, below);
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	enum err e;
@@ -196,17 +195,17 @@ version_before(struct apply *a, struct str region, uint64_t below, struct row_ve
 
 /* Gets the topmost version on the stack that still exists, or returns ERR_NOTFOUND. One that
  * differs from the active version is preferred, because a pipeline may push the same files at
- * every run, and a rollback to those would change nothing. If the region has never had other
+ * every run, and a rollback to those would change nothing. If the scope has never had other
  * files, the version is not `known`. */
 static enum err
-default_rollback_version(struct apply *a, struct str region, const struct row_active *active,
+default_rollback_version(struct apply *a, struct scope scope, const struct row_active *active,
     struct row_version *ret)
 {
 	uint32_t n_identical = 0;
 
 	for (uint32_t i = stack_length(active); i > 0; i--) {
 		struct row_version version;
-		enum err e = version_get(a, region, stack_at(active, i - 1), &version);
+		enum err e = version_get(a, scope, stack_at(active, i - 1), &version);
 		bool differs = e == OK && !str_eq(version.sha256, active->sha256);
 
 		if (e == ERR_NOTFOUND)
@@ -226,11 +225,11 @@ default_rollback_version(struct apply *a, struct str region, const struct row_ac
 	if (n_identical != 0)
 		return OK;
 	return err_set(a->diag, ERR_NOTFOUND,
-	    "the versions that were active in region " STR_FMT
-	    " before version %llu were deleted: to return to the default policy, use "
-	    "`regent bundle delete --region " STR_FMT
-	    "`; to choose a stored version, use `regent bundle activate`",
-	    STR_ARG(region), (unsigned long long)active->version, STR_ARG(region));
+	    "the versions that were active in %s before version %llu were deleted: to remove its "
+	    "bundle, use `regent bundle delete %s`; to choose a stored version, use "
+	    "`regent bundle activate`",
+	    scope_describe(a->arena, scope), (unsigned long long)active->version,
+	    scope_flags(a->arena, scope));
 }
 
 /* Gets the version that a rollback activates. See state_rollback_version(). */
@@ -241,15 +240,15 @@ rollback_version(struct apply *a, const struct row_active *active, uint64_t want
 	enum err e;
 
 	if (wanted == 0)
-		return default_rollback_version(a, active->region, active, ret);
-	e = version_get(a, active->region, wanted, ret);
+		return default_rollback_version(a, SCOPE_OF(*active), active, ret);
+	e = version_get(a, SCOPE_OF(*active), wanted, ret);
 	if (e != OK || stack_find(active, wanted) < stack_length(active))
 		return e;
 	return err_set(a->diag, ERR_REFUSED,
-	    "cannot roll back to bundle " STR_FMT
+	    "cannot roll back to bundle " SCOPE_FMT
 	    "/%llu: it was not active before version %llu, or was itself rolled back; an author "
 	    "can use `regent bundle activate`",
-	    STR_ARG(active->region), (unsigned long long)wanted,
+	    SCOPE_ARG(SCOPE_OF(*active)), (unsigned long long)wanted,
 	    (unsigned long long)active->version);
 }
 
@@ -262,24 +261,24 @@ state_rollback_version(struct state_view *view, const struct row_active *active,
 	return rollback_version(&a, active, wanted, ret);
 }
 
-/* Undoes a region's first activation. Its versions stay stored. The rollout rules that it keeps
- * from its bundles become its setting, because only an admin may end staging. */
+/* Undoes a scope's first activation. Its versions stay stored. The rollout rules that a region
+ * keeps from its bundles become its setting, because only an admin may end staging. A namespace
+ * has no such setting. */
 static enum err
 deactivate(struct apply *a, const struct row_active *old, struct value *ret)
 {
-	struct store_key key = key_from_text(old->region);
-	enum err e = active_delete(a, old->region);
+	struct store_key key = key_from_scope(SCOPE_OF(*old));
+	enum err e = active_delete(a, SCOPE_OF(*old));
 
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(old->region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(*old)),
 	    .revision = wire_u64(a->arena, a->revision));
-	if (e != OK || old->staging.tag != VALUE_OBJECT)
+	if (e != OK || old->staging.tag != VALUE_OBJECT || old->namespace.len != 0)
 		return e;
 	*ret = result_with_warning(a, *ret,
 	    "the region still requires staging: an admin can change that with `regent cluster "
 	    "region set`");
 	return row_put(a->txn, STORE_REGION, &key,
-	    ROW_WRITE(a->arena, active, .region = value_string(old->region),
-		.staging = old->staging),
+	    ROW_WRITE(a->arena, active, SCOPE_FIELDS(SCOPE_OF(*old)), .staging = old->staging),
 	    a->diag);
 }
 
@@ -292,13 +291,12 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c, struct val
 	enum err e;
 
 	args_rollback_bundle_read(c->args, &args);
-	e = active_get_own(a, args.region, &old);
+	e = active_get_own(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
 	if (!old.known)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "region " STR_FMT " has no active bundle of its own to roll back",
-		    STR_ARG(args.region));
+		return err_set(a->diag, ERR_NOTFOUND, "%s has no active bundle to roll back",
+		    scope_describe(a->arena, SCOPE_OF(args)));
 	/* Undo the latest action, which here is a rollout that has not replaced
 	 * anything yet. */
 	if (args.version == 0 && state_rollout_in_progress(&old.rollout))
@@ -310,15 +308,15 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c, struct val
 		return stop_rollout(a, &old, args.note, ret);
 	if (old.rollout.verdict == ROW_VERDICT_FAILED && version.version == old.rollout.version)
 		return err_set(a->diag, ERR_REFUSED,
-		    "cannot roll back to bundle " STR_FMT
+		    "cannot roll back to bundle " SCOPE_FMT
 		    "/%llu: it failed its rollout; choose another with --version",
-		    STR_ARG(args.region), (unsigned long long)version.version);
+		    SCOPE_ARG(SCOPE_OF(args)), (unsigned long long)version.version);
 	e = version.known ? activate_version(a, &version, &old, true, args.note, ret) :
 			    deactivate(a, &old, ret);
 	if (e != OK)
 		return e;
 	return capacity_restore(a,
-	    &(struct undone_change){ args.region,
+	    &(struct undone_change){ SCOPE_OF(args),
 		old.rollout.phase == ROW_DONE ? old.rollout.activation : old.activation, old.sha256,
 		arena_printf(a->arena, "version %llu was rolled back",
 		    (unsigned long long)old.version) },
@@ -344,20 +342,20 @@ version_retention(const struct row_active *active, uint64_t version, uint64_t ne
 	return at < len ? RETAIN_PREFERRED : RETAIN_NO;
 }
 
-/* Prunes one version if the region has too many, preferring the oldest that was
+/* Prunes one version if the scope has too many, preferring the oldest that was
  * never active. The active version, the rollback target, a rollout's candidate
  * and the newest versions are always kept. */
 static enum err
-versions_prune(struct apply *a, struct str region, uint64_t newest)
+versions_prune(struct apply *a, struct scope scope, uint64_t newest)
 {
-	struct store_key prefix = key_from_text(region);
+	struct store_key prefix = key_from_scope(scope);
 	struct store_cursor *cursor;
 	struct row_version row, drop = { 0 }, unused = { 0 };
 	struct row_active active;
 	struct str key, bytes;
 	struct value value;
 	uint64_t n = 0;
-	enum err e = active_get_own(a, region, &active);
+	enum err e = active_get_own(a, scope, &active);
 
 	if (e == OK)
 		e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL, false, &cursor,
@@ -389,9 +387,9 @@ versions_prune(struct apply *a, struct str region, uint64_t newest)
 		return e;
 	if (unused.known)
 		drop = unused;
-	if (n <= STATE_VERSIONS_MAX || !drop.known)
+	if (n <= scope_limits(scope)->versions || !drop.known)
 		return OK;
-	prefix = key_from_version(region, drop.version);
+	prefix = key_from_version(scope, drop.version);
 	e = store_delete(a->txn, STORE_VERSION, &prefix, a->diag);
 	return e == OK ? blob_unref(a, drop.sha256) : e;
 }
@@ -399,7 +397,7 @@ versions_prune(struct apply *a, struct str region, uint64_t newest)
 static struct value
 version_row(struct apply *a, const struct args_push_bundle *args, uint64_t version)
 {
-	return ROW_WRITE(a->arena, version, .region = value_string(args->region),
+	return ROW_WRITE(a->arena, version, SCOPE_FIELDS(SCOPE_OF(*args)),
 	    .version = wire_u64(a->arena, version), .sha256 = value_string(args->sha256),
 	    .size = wire_u64(a->arena, args->size),
 	    .files = args->files.tag == VALUE_NULL ? VALUE_UNDEF : args->files,
@@ -421,19 +419,19 @@ apply_push_bundle(struct apply *a, const struct state_command *c, struct value *
 	enum err e;
 
 	args_push_bundle_read(c->args, &args);
-	e = version_before(a, args.region, UINT64_MAX, &version);
+	e = version_before(a, SCOPE_OF(args), UINT64_MAX, &version);
 	if (e == OK || e == ERR_NOTFOUND)
-		e = stream_version(a, args.region, &removed);
+		e = scope_deleted_version(a, SCOPE_OF(args), &removed);
 	if (e == OK)
 		e = quota_check(a);
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
 	if (e == OK)
-		e = active_get_own(a, args.region, &old);
+		e = active_get_own(a, SCOPE_OF(args), &old);
 	if (e == OK && args.source_revision != UINT64_MAX)
 		e = bundle_source_check_delivery(a, &args, &pull);
 	if (e == OK)
-		e = stream_ensure(a, args.region);
+		e = scope_ensure(a, SCOPE_OF(args));
 	if (e == OK && args.source_revision != UINT64_MAX)
 		e = bundle_source_record_delivery(a, &pull, &args,
 		    MAX(version.version, removed) + 1);
@@ -441,13 +439,13 @@ apply_push_bundle(struct apply *a, const struct state_command *c, struct value *
 		return e;
 	row = version_row(a, &args, MAX(version.version, removed) + 1);
 	row_version_read(row, &version);
-	key = key_from_version(args.region, version.version);
+	key = key_from_version(SCOPE_OF(args), version.version);
 	e = row_put(a->txn, STORE_VERSION, &key, row, a->diag);
 	if (e != OK)
 		return e;
 	a->changed = true;
 	e = blob_ref(a, args.sha256, args.size);
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(args)),
 	    .version = wire_u64(a->arena, version.version));
 	if (value_defined(args.staging))
 		old.staging = args.staging;
@@ -456,6 +454,6 @@ apply_push_bundle(struct apply *a, const struct state_command *c, struct value *
 	else if (e == OK && args.activate)
 		e = activate_version(a, &version, &old, false, args.note, ret);
 	if (e == OK)
-		e = versions_prune(a, args.region, version.version);
+		e = versions_prune(a, SCOPE_OF(args), version.version);
 	return e;
 }

@@ -1,7 +1,7 @@
-/* Commands for bundle sources. The leader polls a region's URL, or an agent watches its
+/* Commands for bundle sources. The leader polls a scope's URL, or an agent watches its
  * ConfigMap, and pushes each new bundle as an operator would. Such a push is a delivery.
  *
- * The region's row records the last delivery: `from` names the source, and `sha256` the bundle.
+ * The scope's row records the last delivery: `from` names the source, and `sha256` the bundle.
  * A manual push, activation or rollback therefore stays in effect until the source has a
  * different bundle, whoever reads it and whichever versions are pruned. The row has the part
  * `source` only while a URL is polled. The record outlives that part, because a pipeline or a
@@ -11,17 +11,17 @@
 #include "storage/state/internal.h"
 
 static enum err
-no_source_error(struct apply *a, struct str region)
+no_source_error(struct apply *a, struct scope scope)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "no bundle source is set for region " STR_FMT,
-	    STR_ARG(region));
+	return err_set(a->diag, ERR_NOTFOUND, "no bundle source is set for %s",
+	    scope_describe(a->arena, scope));
 }
 
-/* Gets a region's source. Returns ERR_NOTFOUND without a message. */
+/* Gets a scope's source. Returns ERR_NOTFOUND without a message. */
 static enum err
-source_find(struct apply *a, struct str region, struct row_document *ret)
+source_find(struct apply *a, struct scope scope, struct row_document *ret)
 {
-	struct store_key key = key_from_text(region);
+	struct store_key key = key_from_scope(scope);
 	struct value row = VALUE_UNDEF;
 	enum err e = row_get(a->txn, STORE_SOURCE, &key, a->arena, &row, a->diag);
 
@@ -30,28 +30,35 @@ source_find(struct apply *a, struct str region, struct row_document *ret)
 }
 
 static enum err
-source_put(struct apply *a, struct str region, struct value row)
+source_put(struct apply *a, struct scope scope, struct value row)
 {
-	struct store_key key = key_from_text(region);
+	struct store_key key = key_from_scope(scope);
 
 	a->changed = true;
 	return row_put(a->txn, STORE_SOURCE, &key,
-	    ROW_REWRITE(a->arena, row, document, .region = value_string(region),
+	    ROW_REWRITE(a->arena, row, document, SCOPE_FIELDS(scope),
 		.revision = wire_u64(a->arena, a->revision)),
 	    a->diag);
 }
 
-/* Returns ERR_CONFLICT unless the region's polled source was set at `revision`. */
 static enum err
-source_get(struct apply *a, struct str region, uint64_t revision, struct row_document *ret)
+check_new_source(struct apply *a, struct scope scope)
 {
-	enum err e = source_find(a, region, ret);
+	return scope_check_insert(a, STORE_SOURCE, scope, scope_limits(scope)->sources,
+	    "bundle sources");
+}
+
+/* Returns ERR_CONFLICT unless the scope's polled source was set at `revision`. */
+static enum err
+source_get(struct apply *a, struct scope scope, uint64_t revision, struct row_document *ret)
+{
+	enum err e = source_find(a, scope, ret);
 
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	return ret->source.known && ret->source.revision == revision ?
 	    OK :
-	    err_set(a->diag, ERR_CONFLICT, "the region's bundle source was changed or removed");
+	    err_set(a->diag, ERR_CONFLICT, "the bundle source was changed or removed");
 }
 
 enum err
@@ -61,12 +68,13 @@ bundle_source_check_delivery(struct apply *a, const struct args_push_bundle *pus
 	enum err e;
 
 	if (push->source_revision != 0)
-		return source_get(a, push->region, push->source_revision, ret);
-	e = source_find(a, push->region, ret);
+		return source_get(a, SCOPE_OF(*push), push->source_revision, ret);
+	e = source_find(a, SCOPE_OF(*push), ret);
 	if (e == ERR_NOTFOUND)
-		return quota_check_insert(a, STORE_SOURCE, STATE_REGIONS_MAX, "bundle sources");
+		return check_new_source(a, SCOPE_OF(*push));
 	if (e == OK && ret->source.known)
-		return err_set(a->diag, ERR_CONFLICT, "the region polls another bundle source");
+		return err_set(a->diag, ERR_CONFLICT, "%s polls another bundle source",
+		    scope_describe(a->arena, SCOPE_OF(*push)));
 	/* The push of an agent that has failed may still be in flight when its successor starts. */
 	if (e == OK && str_eq(ret->from, push->from) && str_eq(ret->sha256, push->sha256))
 		return err_set(a->diag, ERR_CONFLICT,
@@ -81,7 +89,7 @@ bundle_source_record_delivery(struct apply *a, const struct row_document *row,
 	struct data_review result;
 
 	data_review_read(push->review, &result);
-	return source_put(a, push->region,
+	return source_put(a, SCOPE_OF(*push),
 	    ROW_REWRITE(a->arena, row->raw, document, .sha256 = value_string(push->sha256),
 		.from = row_text(push->from), .error = VALUE_NIL,
 		.held = result.held.len == 0 ? VALUE_NIL :
@@ -91,21 +99,29 @@ bundle_source_record_delivery(struct apply *a, const struct row_document *row,
 enum err
 bundle_source_check_absent(struct apply *a, struct str region)
 {
-	struct row_document row;
-	enum err e = source_find(a, region, &row);
+	const struct state_list_query query = { .region = region, .with_namespaces = true };
+	struct state_view view = { .txn = a->txn };
+	struct value rows;
+	enum err e = state_list(&view, STATE_TABLE_PULL, &query, a->arena, &rows, a->diag);
 
-	if (row.source.known)
-		return err_set(a->diag, ERR_REFUSED,
-		    "region " STR_FMT
-		    " still has a bundle source: `regent bundle source delete --region` removes it",
-		    STR_ARG(region));
-	return e == ERR_NOTFOUND ? OK : e;
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_document row;
+
+		row_document_read(rows.items[i], &row);
+		if (row.source.known)
+			e = err_set(a->diag, ERR_REFUSED,
+			    "%s still has a bundle source: "
+			    "`regent bundle source delete %s` removes it",
+			    scope_describe(a->arena, SCOPE_OF(row)),
+			    scope_flags(a->arena, SCOPE_OF(row)));
+	}
+	return e;
 }
 
 enum err
-bundle_source_delete(struct apply *a, struct str region)
+bundle_source_delete(struct apply *a, struct scope scope)
 {
-	struct store_key key = key_from_text(region);
+	struct store_key key = key_from_scope(scope);
 	enum err e = store_delete(a->txn, STORE_SOURCE, &key, a->diag);
 
 	return e == ERR_NOTFOUND ? OK : e;
@@ -123,11 +139,13 @@ apply_set_bundle_source(struct apply *a, const struct state_command *c, struct v
 	enum err e;
 
 	args_set_bundle_source_read(c->args, &args);
-	e = source_find(a, args.region, &existing);
+	e = source_find(a, SCOPE_OF(args), &existing);
 	if (e == ERR_NOTFOUND)
-		e = quota_check_insert(a, STORE_SOURCE, STATE_REGIONS_MAX, "bundle sources");
+		e = check_new_source(a, SCOPE_OF(args));
 	if (e == OK)
-		e = active_get_own(a, args.region, &active);
+		e = active_get_own(a, SCOPE_OF(args), &active);
+	if (e == OK)
+		e = namespace_ensure(a, SCOPE_OF(args));
 	if (e != OK)
 		return e;
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
@@ -135,13 +153,13 @@ apply_set_bundle_source(struct apply *a, const struct state_command *c, struct v
 	    .regional = args.regional ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note));
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(args)),
 	    .revision = wire_u64(a->arena, a->revision));
 	if (str_eq(existing.from, args.url))
-		return source_put(a, args.region,
+		return source_put(a, SCOPE_OF(args),
 		    ROW_REWRITE(a->arena, existing.raw, document, .source = pull,
 			.error = VALUE_NIL));
-	return source_put(a, args.region,
+	return source_put(a, SCOPE_OF(args),
 	    ROW_WRITE(a->arena, document, .from = value_string(args.url),
 		.sha256 = row_text(active.sha256), .source = pull));
 }
@@ -154,17 +172,17 @@ apply_delete_bundle_source(struct apply *a, const struct state_command *c, struc
 	enum err e;
 
 	args_delete_bundle_source_read(c->args, &args);
-	e = source_find(a, args.region, &existing);
+	e = source_find(a, SCOPE_OF(args), &existing);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (!existing.source.known)
-		return no_source_error(a, args.region);
+		return no_source_error(a, SCOPE_OF(args));
 	a->changed = true;
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(args)),
 	    .revision = wire_u64(a->arena, a->revision));
 	if (existing.sha256.len == 0)
-		return bundle_source_delete(a, args.region);
-	return source_put(a, args.region,
+		return bundle_source_delete(a, SCOPE_OF(args));
+	return source_put(a, SCOPE_OF(args),
 	    ROW_REWRITE(a->arena, existing.raw, document, .source = VALUE_NIL, .error = VALUE_NIL));
 }
 
@@ -178,12 +196,12 @@ apply_record_bundle_error(struct apply *a, const struct state_command *c, struct
 
 	UNUSED(ret);
 	args_record_bundle_error_read(c->args, &args);
-	e = source_get(a, args.region, args.source_revision, &existing);
+	e = source_get(a, SCOPE_OF(args), args.source_revision, &existing);
 	if (e != OK)
 		return e;
 	if (args.error.p != NULL)
 		error = ROW_WRITE(a->arena, failure, .text = value_string(args.error),
 		    .time = value_int(a->time));
-	return source_put(a, args.region,
+	return source_put(a, SCOPE_OF(args),
 	    ROW_REWRITE(a->arena, existing.raw, document, .error = error));
 }

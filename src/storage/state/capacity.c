@@ -11,6 +11,25 @@ enum {
 	RESTORED_LISTED_MAX = 20,
 };
 
+/* Returns true if the changed bundle took part in the decision, or one that could read the
+ * changed document. */
+static bool
+was_affected(const struct row_decision *decision, const struct undone_change *change)
+{
+	for (uint32_t i = 0; decision->layers.tag == VALUE_ARRAY && i < decision->layers.len; i++) {
+		struct row_layer layer;
+		struct scope scope;
+
+		row_layer_read(decision->layers.items[i], &layer);
+		scope = scope_parse(layer.scope);
+		if (change->path.len != 0 ?
+			document_is_readable(scope, change->scope, change->path) :
+			scope_eq(scope, change->scope) && str_eq(layer.sha256, change->sha256))
+			return true;
+	}
+	return false;
+}
+
 /* Gets the object's value before its first logged decision under the change.
  * Returns ERR_NOTFOUND if there is no recent one. */
 static enum err
@@ -34,7 +53,7 @@ earlier_value(struct apply *a, const struct undone_change *change, struct str ob
 		store_key_add_bytes(&key, index.p + prefix.len, index.len - prefix.len);
 		e = row_get(a->txn, STORE_DECISION, &key, arena, &row, a->diag);
 		row_decision_read(row, &decision);
-		if (e != OK || change->sha256.len == 0 || str_eq(decision.sha256, change->sha256))
+		if (e != OK || was_affected(&decision, change))
 			break;
 	}
 	store_cursor_close(cursor);
@@ -148,17 +167,21 @@ restore_circuit(struct apply *a, struct restoration *r, const struct store_key *
 static enum err
 restore_objects(struct apply *a, struct restoration *r, enum row_object kind)
 {
-	struct store_key prefix = key_from_text(r->change->region), position = { 0 };
+	const struct scope scope = r->change->scope;
+	struct store_key prefix = { 0 }, position = { 0 };
 	enum err e = OK;
 
+	if (scope_level(scope) != LEVEL_GLOBAL)
+		store_key_add_str(&prefix, scope.region);
+	if (scope_level(scope) == LEVEL_NAMESPACE)
+		store_key_add_str(&prefix, scope.namespace);
 	for (bool more = true; more && !err_is_fatal(e);) {
 		struct store_cursor *cursor;
 		struct value row = VALUE_UNDEF;
 		struct str key, bytes;
 		struct arena *arena;
 
-		e = store_cursor_open(a->txn, object_table(kind),
-		    str_eq_c(r->change->region, "*") ? NULL : &prefix,
+		e = store_cursor_open(a->txn, object_table(kind), &prefix,
 		    position.len == 0 ? NULL : &position, false, &cursor, a->diag);
 		if (e != OK)
 			break;

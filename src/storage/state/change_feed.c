@@ -1,7 +1,6 @@
 /* Change feed from which agents synchronize. Each region's stream is a chain of
  * revisions, each listing its predecessor and the objects that it changed. A
- * bundle change in "*" appears in every region without its own bundle, and a
- * document or an emergency stop in every region.
+ * change in "*" appears in every region, and one in a namespace in its region.
  *
  * A subscriber at revision r catches up through a delta: the chain is walked
  * back to r and the current value of each listed object is sent once. If
@@ -29,6 +28,42 @@ feed_record_change(struct apply *a, struct str region, const char *kind, struct 
 	change.key = str_from(arena_strndup(a->arena, key.p, key.len), key.len);
 	avec_push(a->arena, &a->changes, change);
 	a->changed = true;
+}
+
+void
+feed_record_bundle(struct apply *a, struct scope scope)
+{
+	feed_record_change(a, scope.region, "bundle", str_from_c(scope_text(a->arena, scope)));
+}
+
+static struct str
+document_feed_key(struct arena *arena, struct scope scope, struct str path)
+{
+	return str_from_c(arena_printf(arena, SCOPE_FMT ":" STR_FMT, SCOPE_ARG(scope),
+	    STR_ARG(path)));
+}
+
+void
+feed_record_document(struct apply *a, struct scope scope, struct str path)
+{
+	feed_record_change(a, scope.region, "data", document_feed_key(a->arena, scope, path));
+}
+
+struct scope
+feed_key_scope(struct str key)
+{
+	ptrdiff_t colon = str_find(key, STR(":"), 0);
+
+	return scope_parse(colon < 0 ? key : str_from(key.p, (size_t)colon));
+}
+
+struct store_key
+key_from_feed(struct str key)
+{
+	size_t path_at = (size_t)(str_find(key, STR(":"), 0) + 1);
+
+	return key_in_scope(feed_key_scope(key),
+	    path_at == 0 ? STR("") : str_from(key.p + path_at, key.len - path_at));
 }
 
 void
@@ -189,11 +224,10 @@ public_value(struct arena *arena, struct value row)
 }
 
 /* Builds a change event with the object's current value, or null if it was
- * deleted. `region` is the stream's region, which selects the bundle or
- * document. */
+ * deleted. */
 static enum err
-change_value(struct store_txn *txn, struct str region, const struct change *change,
-    struct arena *arena, struct value *ret, struct diag *diag)
+change_value(struct store_txn *txn, const struct change *change, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
 	struct value row = VALUE_NIL, key = value_string(change->key);
 	struct state_key parts;
@@ -202,13 +236,13 @@ change_value(struct store_txn *txn, struct str region, const struct change *chan
 
 	if (str_eq_c(str_from_c(change->kind), "bundle")) {
 		/* Agents do not need the rollout, which changes without publication. */
-		e = active_get(txn, region, arena, &row, diag);
+		k = key_from_feed(change->key);
+		e = row_get(txn, STORE_ACTIVE, &k, arena, &row, diag);
 		if (e == OK)
 			row = ROW_REWRITE(arena, row, active, .rollout = VALUE_NIL,
 			    .staging = VALUE_NIL);
-		key = value_string(region);
 	} else if (str_eq_c(str_from_c(change->kind), "data")) {
-		e = data_public(txn, region, change->key, arena, &row, diag);
+		e = data_public(txn, change->key, arena, &row, diag);
 	} else if (str_eq_c(str_from_c(change->kind), "stop")) {
 		e = stop_get(txn, change->key, arena, &row, diag);
 	} else {
@@ -253,26 +287,6 @@ stream_names(struct store_txn *txn, struct arena *arena, struct names *names, st
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Determines whether a change belongs in a region's stream. */
-static enum err
-affects_region(struct apply *a, const struct change *change, struct str region, bool *ret)
-{
-	struct store_key key = key_from_text(region);
-	struct str bytes;
-	enum err e;
-
-	*ret = str_eq(change->region, region);
-	if (*ret || !str_eq_c(change->region, "*"))
-		return OK;
-	if (!str_eq_c(str_from_c(change->kind), "bundle")) {
-		*ret = true;
-		return OK;
-	}
-	e = store_get(a->txn, STORE_ACTIVE, &key, &bytes, a->diag);
-	*ret = e == ERR_NOTFOUND;
-	return e == ERR_NOTFOUND ? OK : e;
-}
-
 /* Writes a feed row. Its size is bounded by the entry's size rather than by
  * STATE_ROW_MAX. */
 static enum err
@@ -306,15 +320,12 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 	values = arena_array(a->arena, a->changes.n, sizeof(*values));
 	for (size_t i = 0; i < a->changes.n; i++) {
 		struct change *change = &a->changes.items[i];
-		bool affects;
 
-		e = affects_region(a, change, region, &affects);
-		if (e == OK && affects)
-			e = change_value(a->txn, region, change, a->arena, &values[n], a->diag);
+		if (!str_eq(change->region, region) && !str_eq_c(change->region, "*"))
+			continue;
+		e = change_value(a->txn, change, a->arena, &values[n], a->diag);
 		if (e != OK)
 			return e;
-		if (!affects)
-			continue;
 		rows[n] = ROW_REWRITE(a->arena, values[n], change_event, .value = VALUE_NIL);
 		if (!change->same_summary)
 			avec_push(a->arena, &summary, row_change_summary(a->arena, values[n]));
@@ -346,13 +357,10 @@ change_cmp(const void *a, const void *b)
 	const struct change *x = a, *y = b;
 	int c = strcmp(x->kind, y->kind);
 
-	if (c == 0)
-		c = str_cmp(x->key, y->key);
-	return c != 0 ? c : str_cmp(x->region, y->region);
+	return c != 0 ? c : str_cmp(x->key, y->key);
 }
 
-/* Removes duplicate changes. The region is part of the identity, because
- * documents in different regions may share a path. */
+/* Removes duplicate changes. */
 static void
 changes_dedupe(struct apply *a)
 {
@@ -557,8 +565,7 @@ add_delta(struct feed_page *page, bool *ret_done)
 		row_change_event_read(refs.items[i], &event);
 		change = (struct change){ .key = event.key,
 			.kind = arena_strndup(page->arena, event.kind.p, event.kind.len) };
-		e = change_value(page->view->txn, page->region, &change, page->arena, &value,
-		    page->diag);
+		e = change_value(page->view->txn, &change, page->arena, &value, page->diag);
 		if (e == OK)
 			page_add(page, value);
 	}
@@ -618,39 +625,39 @@ static enum err
 snapshot_object(struct feed_page *page, const struct change *change)
 {
 	struct value value;
-	enum err e = change_value(page->view->txn, page->region, change, page->arena, &value,
-	    page->diag);
+	enum err e = change_value(page->view->txn, change, page->arena, &value, page->diag);
 
 	if (e == OK && !is_deleted(value))
 		page_add(page, value);
 	return e;
 }
 
-/* Adds the documents stored under region `from`, as this page's region sees them. */
+/* Adds the remaining bundles or documents of "*", the region and its namespaces. */
 static enum err
-snapshot_documents(struct feed_page *page, struct str from)
+snapshot_scopes(struct feed_page *page, enum store_table table, const char *kind, bool *ret_done)
 {
-	struct store_key prefix = key_from_text(from);
-	struct store_cursor *cursor;
-	struct str key, bytes, at, path;
-	enum err e;
+	struct scope_cursor cursor;
+	struct str key, bytes;
+	enum err e = OK;
 
-	e = store_cursor_open(page->view->txn, STORE_DATA, &prefix, NULL, false, &cursor,
-	    page->diag);
-	if (e != OK)
-		return e;
-	while ((e = store_cursor_next(cursor, &key, &bytes, page->diag)) == OK) {
-		struct change change = { .kind = "data" };
-
-		if (!store_key_read_str(&key, &at) || !store_key_read_str(&key, &path))
-			continue;
-		change.key = str_from(arena_strndup(page->arena, path.p, path.len), path.len);
-		e = snapshot_object(page, &change);
-		if (e != OK)
-			break;
+	scope_cursor_init(&cursor, page->view->txn, table, REGION_SCOPE(page->region),
+	    str_eq_c(page->region, "*") ? SCAN_OWN : SCAN_OVERLAPPING);
+	if (page->cursor.key.len > 0) {
+		cursor.from = key_from_feed(page->cursor.key);
+		store_key_add_bytes(&cursor.from, "", 1); /* smallest greater key */
 	}
-	store_cursor_close(cursor);
-	return e == ERR_NOTFOUND ? OK : e;
+	while (e == OK && page->bytes_left > 0 &&
+	    (e = scope_cursor_next(&cursor, &key, &bytes, page->diag)) == OK) {
+		struct change change = { .kind = kind };
+
+		change.key = table == STORE_DATA ?
+		    document_feed_key(page->arena, key_scope(key), key_name(key)) :
+		    str_from_c(scope_text(page->arena, key_scope(key)));
+		e = snapshot_object(page, &change);
+	}
+	scope_cursor_close(&cursor);
+	*ret_done = e == ERR_NOTFOUND;
+	return *ret_done ? OK : e;
 }
 
 /* Adds the emergency stops stored under region `from`. */
@@ -667,38 +674,29 @@ snapshot_stops(struct feed_page *page, struct str from)
 	return e;
 }
 
-/* Adds the bundle, documents and stops, which are few and always fit in one page.
- * Duplicate documents are harmless. */
-static enum err
-snapshot_policy(struct feed_page *page)
-{
-	const struct change bundle = { .kind = "bundle", .key = page->region };
-	const struct str regions[] = { STR("*"), page->region };
-	size_t n_regions = str_eq_c(page->region, "*") ? 1 : 2;
-	enum err e = snapshot_object(page, &bundle);
-
-	for (size_t i = 0; e == OK && i < n_regions; i++) {
-		e = snapshot_documents(page, regions[i]);
-		if (e == OK)
-			e = snapshot_stops(page, regions[i]);
-	}
-	return e;
-}
-
-/* Adds a snapshot of the region: bundle and documents first, then each table. */
+/* Adds a snapshot of the region. The stops come first, and always fit in one page. */
 static enum err
 snapshot(struct feed_page *page, bool *ret_done)
 {
 	static const struct {
 		enum store_table table;
 		const char *kind;
-	} tables[] = { { STORE_CIRCUIT, "circuit" }, { STORE_TARGET, "target" } };
+		enum err (*add)(struct feed_page *, enum store_table, const char *kind,
+		    bool *ret_done);
+	} tables[] = {
+		{ STORE_ACTIVE, "bundle", snapshot_scopes },
+		{ STORE_DATA, "data", snapshot_scopes },
+		{ STORE_CIRCUIT, "circuit", snapshot_table },
+		{ STORE_TARGET, "target", snapshot_table },
+	};
 	bool done = true;
 	enum err e = OK;
 	size_t i = 0;
 
 	if (page->cursor.kind.len == 0) {
-		e = snapshot_policy(page);
+		e = snapshot_stops(page, STR("*"));
+		if (e == OK && !str_eq_c(page->region, "*"))
+			e = snapshot_stops(page, page->region);
 		page->cursor.kind = str_from_c(tables[0].kind);
 		page->cursor.key = STR("");
 	}
@@ -708,7 +706,7 @@ snapshot(struct feed_page *page, bool *ret_done)
 		if (!str_eq_c(page->cursor.kind, tables[i].kind))
 			page->cursor.key = STR("");
 		page->cursor.kind = str_from_c(tables[i].kind);
-		e = snapshot_table(page, tables[i].table, tables[i].kind, &done);
+		e = tables[i].add(page, tables[i].table, tables[i].kind, &done);
 	}
 	*ret_done = e == OK && done;
 	return e;
@@ -813,22 +811,17 @@ state_feed(struct state_view *view, const struct state_feed_query *query, struct
 
 /* Digests */
 
-/* A snapshot lists a document twice if the region overrides a global one. */
 static uint64_t
 page_digest(struct value changes)
 {
-	struct map documents = { 0 };
 	uint64_t sum = 0;
 
 	for (uint32_t i = 0; i < changes.len; i++) {
 		struct wire_change change;
 
 		wire_change_read(changes.items[i], &change);
-		if (!str_eq_c(change.kind, "data") ||
-		    map_put(&documents, change.key, &documents) == NULL)
-			sum += wire_change_digest(change.kind, change.key, change.value);
+		sum += wire_change_digest(change.kind, change.key, change.value);
 	}
-	map_fini(&documents);
 	return sum;
 }
 

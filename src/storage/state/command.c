@@ -202,11 +202,11 @@ check_sha256(struct str hex, struct diag *diag)
 	return OK;
 }
 
-/* Checks the region and path of a document. */
+/* Checks the scope and path of a document. */
 static enum err
-check_document_path(struct str region, struct str path, struct diag *diag)
+check_document_path(struct scope scope, struct str path, struct diag *diag)
 {
-	enum err e = state_name_check(region, "region", true, diag);
+	enum err e = state_scope_check(scope, diag);
 
 	return e == OK ? state_path_check(path, diag) : e;
 }
@@ -243,18 +243,29 @@ check_source_folder(struct str folder, struct diag *diag)
 	return OK;
 }
 
+/* Checks the size of a bundle or document against the limit of its scope. */
+static enum err
+check_size(const char *label, struct scope scope, uint64_t size, uint64_t max, struct diag *diag)
+{
+	if (size != 0 && size <= max)
+		return OK;
+	return err_set(diag, ERR_LIMIT, "a %s%s must have 1 to %llu bytes", label,
+	    scope_level(scope) == LEVEL_NAMESPACE ? " of a namespace" : "",
+	    (unsigned long long)max);
+}
+
 static enum err
 check_document(struct value value, struct diag *diag)
 {
 	struct args_put_data args;
 
 	args_put_data_read(value, &args);
-	if (args.size == 0 || args.size > STATE_DATA_MAX)
-		return err_set(diag, ERR_LIMIT, "a document must have 1 to %d bytes",
-		    STATE_DATA_MAX);
+	if (check_size("document", SCOPE_OF(args), args.size,
+		scope_limits(SCOPE_OF(args))->document_bytes, diag) != OK)
+		return ERR_LIMIT;
 	if (check_sha256(args.sha256, diag) != OK)
 		return ERR_INVAL;
-	return check_document_path(args.region, args.path, diag);
+	return check_document_path(SCOPE_OF(args), args.path, diag);
 }
 
 static enum err
@@ -263,12 +274,12 @@ check_bundle(struct value value, struct diag *diag)
 	struct args_push_bundle args;
 
 	args_push_bundle_read(value, &args);
-	if (args.size == 0 || args.size > STATE_BUNDLE_MAX)
-		return err_set(diag, ERR_LIMIT, "a bundle must have 1 to %d bytes",
-		    STATE_BUNDLE_MAX);
+	if (check_size("bundle", SCOPE_OF(args), args.size,
+		scope_limits(SCOPE_OF(args))->bundle_bytes, diag) != OK)
+		return ERR_LIMIT;
 	if (check_sha256(args.sha256, diag) != OK)
 		return ERR_INVAL;
-	return state_name_check(args.region, "region", true, diag);
+	return state_scope_check(SCOPE_OF(args), diag);
 }
 
 static enum err
@@ -419,7 +430,7 @@ check_key(struct value value, struct diag *diag)
 static enum err
 check_key_name(const struct args_common *common, struct diag *diag)
 {
-	enum err e = state_name_check(common->region, "region", true, diag);
+	enum err e = state_scope_check(SCOPE_OF(*common), diag);
 
 	return e == OK ? state_name_check(common->name, "key name", false, diag) : e;
 }
@@ -473,7 +484,7 @@ check_comparison(struct value value, struct diag *diag)
 		if (i == STATE_CANARY_MAX || args.canary.items[i].tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL, "canary: expected at most %d keys",
 			    STATE_CANARY_MAX);
-	return state_name_check(args.region, "region", true, diag);
+	return state_scope_check(SCOPE_OF(args), diag);
 }
 
 /* clang-format off */
@@ -494,13 +505,15 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	case STATE_SET_BUNDLE_SOURCE: case STATE_DELETE_BUNDLE_SOURCE:
 	case STATE_RECORD_BUNDLE_ERROR:
 	case STATE_PAUSE_ROLLOUT: case STATE_RESUME_ROLLOUT: case STATE_ABORT_ROLLOUT:
+	case STATE_START_ROLLOUT: case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT:
 	case STATE_RECORD_VERDICT:
-		return state_name_check(common->region, "region", true, diag);
+		return state_scope_check(SCOPE_OF(*common), diag);
 	case STATE_RECORD_COMPARISON:
 		return check_comparison(c->args, diag);
-	case STATE_DELETE_REGION: case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT:
-	case STATE_SET_REGION: case STATE_START_ROLLOUT: /* rollouts are per region */
+	case STATE_DELETE_REGION:
 		return state_name_check(common->region, "region", false, diag);
+	case STATE_SET_REGION:
+		return state_name_check(common->region, "region", true, diag);
 	case STATE_DELETE_AGENT:
 		return state_name_check(common->agent, "agent id", false, diag);
 	case STATE_OVERRIDE_TARGET: case STATE_GRANT_LEASE: case STATE_PUT_TARGET:
@@ -521,7 +534,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return check_document(c->args, diag);
 	case STATE_SET_DATA_SOURCE: case STATE_DELETE_DATA: case STATE_RECORD_DATA_ERROR:
 	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
-		return check_document_path(common->region, common->path, diag);
+		return check_document_path(SCOPE_OF(*common), common->path, diag);
 	case STATE_DECIDE:
 		return check_rows(c->args, diag);
 	case STATE_REGISTER_AGENT:

@@ -1,10 +1,8 @@
 /* External data documents, which policies read as data.external: slowly
  * changing data such as calendars or lists of degraded services.
  *
- * A document is a JSON blob at a path, in one region or in all ("*"). A
- * region's own document shadows the global one at that path. No path may be a
- * prefix of another that the same policies see, so merging is independent of
- * order.
+ * A document is a JSON blob at a path in a scope. No path may be a prefix of
+ * another in the same scope. api/catalog.h tells which documents a bundle reads.
  *
  * A document may have a source that the leader polls. Each fetched update
  * carries the source's revision, so that results from a replaced source are
@@ -15,81 +13,60 @@
 
 /* The document that a command operates on. */
 struct document {
-	struct str region, path;
+	struct scope scope;
+	struct str path;
 	struct store_key key;
 	struct value row; /* undefined if it does not exist */
 	struct row_document current; /* `row`, decoded */
 };
 
 static enum err
-document_get(struct apply *a, struct str region, struct str path, struct document *ret)
+document_get(struct apply *a, struct scope scope, struct str path, struct document *ret)
 {
 	enum err e;
 
-	*ret = (struct document){ .region = region,
-		.path = path,
-		.key = key_from_pair(region, path),
-		.row = VALUE_UNDEF };
+	*ret = (struct document){
+		.scope = scope, .path = path, .key = key_in_scope(scope, path), .row = VALUE_UNDEF
+	};
 	e = row_get(a->txn, STORE_DATA, &ret->key, a->arena, &ret->row, a->diag);
 	row_document_read(ret->row, &ret->current);
-	ret->current.region = region;
+	ret->current.region = scope.region;
+	ret->current.namespace = scope.namespace;
 	ret->current.path = path;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
 enum err
-data_not_found(struct apply *a, struct str region, struct str path)
+data_not_found(struct apply *a, struct scope scope, struct str path)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "there is no document " STR_FMT " of region " STR_FMT,
-	    STR_ARG(path), STR_ARG(region));
+	return err_set(a->diag, ERR_NOTFOUND, "there is no document " STR_FMT " of %s",
+	    STR_ARG(path), scope_describe(a->arena, scope));
 }
 
-/* Returns true if path `a` is a proper ancestor of path `b`. */
-static bool
-is_ancestor(struct str a, struct str b)
-{
-	return b.len > a.len && str_starts_with(b, a) && b.p[a.len] == '/';
-}
-
-static bool
-regions_overlap(struct str a, struct str b)
-{
-	return str_eq(a, b) || str_eq_c(a, "*") || str_eq_c(b, "*");
-}
-
-/* Scans the table, which is small. */
 enum err
-data_check_new(struct apply *a, struct str region, struct str path)
+data_check_new(struct apply *a, struct scope scope, struct str path)
 {
-	struct store_cursor *cursor;
+	struct scope_cursor cursor;
 	struct str key, bytes;
-	size_t n = 0;
 	enum err e;
 
-	e = store_cursor_open(a->txn, STORE_DATA, NULL, NULL, false, &cursor, a->diag);
-	if (e != OK)
-		return e;
-	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
-		struct str other = STR(""), at = STR("");
+	scope_cursor_init(&cursor, a->txn, STORE_DATA, scope, SCAN_OWN);
+	while ((e = scope_cursor_next(&cursor, &key, &bytes, a->diag)) == OK) {
+		struct str other = key_name(key);
 
-		if (!store_key_read_str(&key, &other) || !store_key_read_str(&key, &at))
-			break;
-		n++;
-		if (regions_overlap(region, other) &&
-		    (is_ancestor(path, at) || is_ancestor(at, path))) {
+		if (str_is_below(other, path) || str_is_below(path, other)) {
 			e = err_set(a->diag, ERR_CONFLICT,
-			    STR_FMT " conflicts with " STR_FMT " of region " STR_FMT
-				    ": one path contains the other",
-			    STR_ARG(path), STR_ARG(at), STR_ARG(other));
+			    STR_FMT " conflicts with " STR_FMT
+				    " of %s: one path contains the other",
+			    STR_ARG(path), STR_ARG(other), scope_describe(a->arena, scope));
 			break;
 		}
 	}
-	store_cursor_close(cursor);
+	scope_cursor_close(&cursor);
 	if (e != ERR_NOTFOUND)
-		return e == OK ? ERR_CORRUPT : e;
-	if (n >= STATE_DATA_DOCS_MAX)
-		return err_set(a->diag, ERR_LIMIT, "limit of %zu documents reached", n);
-	return quota_check(a);
+		return e;
+	return scope_check_insert(a, STORE_DATA, scope, scope_limits(scope)->documents,
+	    "documents");
 }
 
 static enum err
@@ -97,12 +74,12 @@ document_put(struct apply *a, const struct document *d, struct value row, struct
 {
 	enum err e;
 
-	row = ROW_REWRITE(a->arena, row, document, .region = value_string(d->region),
+	row = ROW_REWRITE(a->arena, row, document, SCOPE_FIELDS(d->scope),
 	    .path = value_string(d->path), .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_DATA, &d->key, row, a->diag);
 	if (e == OK) {
 		a->changed = true;
-		*ret = ROW_WRITE(a->arena, result, .region = value_string(d->region),
+		*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(d->scope),
 		    .path = value_string(d->path), .revision = wire_u64(a->arena, a->revision));
 	}
 	return e;
@@ -111,9 +88,9 @@ document_put(struct apply *a, const struct document *d, struct value row, struct
 enum err
 data_replace(struct apply *a, const struct row_document *before, const struct row_document *after)
 {
-	const struct document d = { .region = before->region,
+	const struct document d = { .scope = SCOPE_OF(*before),
 		.path = before->path,
-		.key = key_from_pair(before->region, before->path) };
+		.key = key_in_scope(SCOPE_OF(*before), before->path) };
 	struct value result;
 	enum err e = OK;
 
@@ -128,7 +105,7 @@ data_replace(struct apply *a, const struct row_document *before, const struct ro
 		e = blob_ref(a, after->sha256, after->size);
 	if (e == OK && before->sha256.len != 0)
 		e = blob_unref(a, before->sha256);
-	feed_record_change(a, d.region, "data", d.path);
+	feed_record_document(a, d.scope, d.path);
 	return e;
 }
 
@@ -149,11 +126,11 @@ apply_put_data(struct apply *a, const struct state_command *c, struct value *ret
 
 	args_put_data_read(c->args, &args);
 	pulled = args.source_revision != UINT64_MAX;
-	e = document_get(a, args.region, args.path, &d);
+	e = document_get(a, SCOPE_OF(args), args.path, &d);
 	if (e == OK && pulled && args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (e == OK && !value_defined(d.row))
-		e = data_check_new(a, d.region, d.path);
+		e = data_check_new(a, d.scope, d.path);
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
 	return e == OK ? data_add_version(a, c, ret) : e;
@@ -169,9 +146,11 @@ apply_set_data_source(struct apply *a, const struct state_command *c, struct val
 	enum err e;
 
 	args_set_data_source_read(c->args, &args);
-	e = document_get(a, args.region, args.path, &d);
+	e = document_get(a, SCOPE_OF(args), args.path, &d);
 	if (e == OK && !value_defined(d.row))
-		e = data_check_new(a, d.region, d.path);
+		e = data_check_new(a, d.scope, d.path);
+	if (e == OK)
+		e = namespace_ensure(a, d.scope);
 	if (e != OK)
 		return e;
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
@@ -196,11 +175,11 @@ apply_record_data_error(struct apply *a, const struct state_command *c, struct v
 	enum err e;
 
 	args_record_data_error_read(c->args, &args);
-	e = document_get(a, args.region, args.path, &d);
+	e = document_get(a, SCOPE_OF(args), args.path, &d);
 	if (e != OK)
 		return e;
 	if (!value_defined(d.row))
-		return data_not_found(a, d.region, d.path);
+		return data_not_found(a, d.scope, d.path);
 	if (args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (args.error.p != NULL)
@@ -212,24 +191,19 @@ apply_record_data_error(struct apply *a, const struct state_command *c, struct v
 /* View for agents */
 
 enum err
-data_public(struct store_txn *txn, struct str region, struct str path, struct arena *arena,
-    struct value *ret, struct diag *diag)
+data_public(struct store_txn *txn, struct str feed_key, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
+	struct store_key key = key_from_feed(feed_key);
 	struct value row = VALUE_UNDEF;
-	struct store_key key = key_from_pair(region, path);
 	struct row_document d;
 	enum err e = row_get(txn, STORE_DATA, &key, arena, &row, diag);
 
-	row_document_read(row, &d);
-	if (e == ERR_NOTFOUND || (e == OK && d.sha256.len == 0)) {
-		key = key_from_pair(STR("*"), path);
-		e = row_get(txn, STORE_DATA, &key, arena, &row, diag);
-		row_document_read(row, &d);
-	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
+	row_document_read(row, &d);
 	*ret = VALUE_NIL;
-	if (e == OK && d.sha256.len != 0)
+	if (d.sha256.len != 0)
 		*ret = ROW_WRITE(arena, document, .sha256 = value_string(d.sha256),
 		    .size = wire_u64(arena, d.size));
 	return OK;
@@ -365,14 +339,16 @@ state_external_after(struct state_view *view, struct str region, const struct da
 
 		if (!str_eq(d->path, change->path))
 			e = external_add(view, d, arena, &all, diag);
-		else if (str_eq_c(change->region, "*") && !str_eq_c(d->region, "*"))
+		else if (str_eq_c(change->scope.region, "*") && !str_eq_c(d->region, "*"))
 			e = ERR_NOTFOUND;
 	}
 	/* Deleting a region's own document uncovers the global one. */
 	if (e == OK && value_defined(change->value))
 		all = value_merge(arena, all, value_nest(arena, change->path, change->value));
-	else if (e == OK && !str_eq_c(change->region, "*"))
-		e = data_public(view->txn, STR("*"), change->path, arena, &shared, diag);
+	else if (e == OK && !str_eq_c(change->scope.region, "*"))
+		e = data_public(view->txn,
+		    str_from_c(arena_printf(arena, "*:" STR_FMT, STR_ARG(change->path))), arena,
+		    &shared, diag);
 	row_document_read(shared, &fallback);
 	fallback.path = change->path;
 	if (e == OK && fallback.sha256.len != 0)

@@ -184,7 +184,8 @@ history_value(const struct edit *d)
 		    { "approval", row_text(v->approval) });
 	}
 	return OBJECT(arena, { "region", row_text(d->before.region) },
-	    { "path", row_text(d->before.path) }, { "versions", value_array(items, d->n) },
+	    { "namespace", row_text(d->before.namespace) }, { "path", row_text(d->before.path) },
+	    { "versions", value_array(items, d->n) },
 	    { "version", wire_u64(arena, d->history.version) },
 	    { "newest", wire_u64(arena, d->history.newest) },
 	    { "time", value_int(d->history.time) }, { "dropped", value_int(d->history.dropped) },
@@ -192,6 +193,17 @@ history_value(const struct edit *d)
 }
 
 /* Storage */
+
+/* Returns the space for the old versions of one document, and for all deleted documents. */
+static uint64_t
+history_bytes_max(const struct apply *a, struct scope scope)
+{
+	uint64_t share = a->quota / DATA_HISTORY_SHARE;
+
+	return scope_level(scope) == LEVEL_NAMESPACE ?
+	    MIN(share, (uint64_t)STATE_NAMESPACE_DATA_MAX) :
+	    share;
+}
 
 enum err
 data_history_ref(struct apply *a, struct value history, bool add)
@@ -215,7 +227,7 @@ history_delete(struct apply *a, struct value history)
 	enum err e;
 
 	row_document_read(history, &row);
-	key = key_from_pair(row.region, row.path);
+	key = key_in_scope(SCOPE_OF(row), row.path);
 	e = store_delete(a->txn, STORE_DATA_HISTORY, &key, a->diag);
 	return e == OK ? data_history_ref(a, history, false) : e;
 }
@@ -232,14 +244,15 @@ compare_histories(const void *left, const void *right)
 }
 
 enum err
-data_history_trim(struct apply *a, struct str region, size_t keep)
+data_history_trim(struct apply *a, struct scope scope, size_t keep)
 {
 	struct state_view view = { .txn = a->txn };
 	struct value rows, *items;
 	uint64_t bytes = 0;
 	size_t n = 0;
 	enum err e = state_list(&view, STATE_TABLE_DATA_HISTORY,
-	    &(struct state_list_query){ .region = region }, a->arena, &rows, a->diag);
+	    &(struct state_list_query){ .region = scope.region, .space = scope.namespace },
+	    a->arena, &rows, a->diag);
 
 	if (e != OK || rows.len == 0)
 		return e;
@@ -252,14 +265,14 @@ data_history_trim(struct apply *a, struct str region, size_t keep)
 		struct str live;
 
 		row_document_read(items[i], &row);
-		key = key_from_pair(row.region, row.path);
+		key = key_in_scope(SCOPE_OF(row), row.path);
 		e = store_get(a->txn, STORE_DATA, &key, &live, a->diag);
 		if (e != ERR_NOTFOUND)
 			continue;
 		for (size_t k = data_versions_read(items[i], versions); k-- > 0;)
 			bytes += versions[k].size;
 		n++;
-		e = n > keep || (n > 1 && bytes > a->quota / DATA_HISTORY_SHARE) ?
+		e = n > keep || (n > 1 && bytes > history_bytes_max(a, scope)) ?
 		    history_delete(a, items[i]) :
 		    OK;
 	}
@@ -275,12 +288,13 @@ edit_load(struct apply *a, const struct state_command *c, struct edit *d)
 	enum err e;
 
 	args_common_read(c->args, &args);
-	key = key_from_pair(args.region, args.path);
+	key = key_in_scope(SCOPE_OF(args), args.path);
 	e = row_get(a->txn, STORE_DATA, &key, a->arena, &row, a->diag);
 	if (e == OK || e == ERR_NOTFOUND)
 		e = row_get(a->txn, STORE_DATA_HISTORY, &key, a->arena, &history, a->diag);
 	edit_init(d, a->arena, row, history);
 	d->before.region = args.region;
+	d->before.namespace = args.namespace;
 	d->before.path = args.path;
 	return e == ERR_NOTFOUND ? OK : e;
 }
@@ -289,13 +303,14 @@ edit_load(struct apply *a, const struct state_command *c, struct edit *d)
 static enum err
 edit_save(struct apply *a, struct edit *d, uint64_t version, struct value *ret)
 {
-	struct str region = d->before.region, path = d->before.path;
-	const struct store_key key = key_from_pair(region, path);
+	struct scope scope = SCOPE_OF(d->before);
+	struct str path = d->before.path;
+	const struct store_key key = key_in_scope(scope, path);
 	struct row_document after;
 	struct value history;
-	enum err e = stream_ensure(a, region);
+	enum err e = scope_ensure(a, scope);
 
-	prune(d, a->quota / DATA_HISTORY_SHARE);
+	prune(d, history_bytes_max(a, scope));
 	history = history_value(d);
 	row_document_read(d->row, &after);
 	if (e == OK)
@@ -309,12 +324,12 @@ edit_save(struct apply *a, struct edit *d, uint64_t version, struct value *ret)
 	if (e == OK)
 		e = data_replace(a, &d->before, &after);
 	if (e == OK && after.sha256.len == 0)
-		e = data_history_trim(a, region, DATA_DELETED_MAX);
+		e = data_history_trim(a, scope, DATA_DELETED_MAX);
 	if (e != OK)
 		return e;
-	*ret = ROW_WRITE(a->arena, document, .region = value_string(region),
-	    .path = value_string(path), .revision = wire_u64(a->arena, a->revision),
-	    .version = wire_u64(a->arena, version), .held = after.held);
+	*ret = ROW_WRITE(a->arena, document, SCOPE_FIELDS(scope), .path = value_string(path),
+	    .revision = wire_u64(a->arena, a->revision), .version = wire_u64(a->arena, version),
+	    .held = after.held);
 	return OK;
 }
 
@@ -338,7 +353,7 @@ data_add_version(struct apply *a, const struct state_command *c, struct value *r
 		return err_set(a->diag, ERR_LIMIT, "reason: at most %d bytes are allowed",
 		    STATE_NOTE_MAX);
 	if (c->kind == STATE_DELETE_DATA && !d.before.known && (!review.purge || d.n == 0))
-		return data_not_found(a, args.region, args.path);
+		return data_not_found(a, SCOPE_OF(args), args.path);
 	polled = args.source_revision != UINT64_MAX;
 	if (polled)
 		set_fetched(&d, args.sha256);
@@ -395,9 +410,8 @@ apply_resolve_data(struct apply *a, const struct state_command *c, struct value 
 	v = find_version(&d, d.held.version);
 	if (v == NULL)
 		return err_set(a->diag, ERR_NOTFOUND,
-		    "document " STR_FMT " of region " STR_FMT
-		    " has no held version: see `regent data history`",
-		    STR_ARG(args.path), STR_ARG(args.region));
+		    "document " STR_FMT " of %s has no held version: see `regent data history`",
+		    STR_ARG(args.path), scope_describe(a->arena, SCOPE_OF(args)));
 	if (args.version != 0 ?
 		args.version != v->version :
 		(c->kind == STATE_APPROVE_DATA && !str_eq(v->user, a->principal) &&
@@ -431,7 +445,7 @@ apply_rollback_data(struct apply *a, const struct state_command *c, struct value
 	if (e != OK)
 		return e;
 	if (d.n == 0)
-		return data_not_found(a, args.region, args.path);
+		return data_not_found(a, SCOPE_OF(args), args.path);
 	v = find_version(&d, d.history.version);
 	v = find_version(&d, args.version != 0 || v == NULL ? args.version : v->previous);
 	if (v == NULL)
@@ -443,12 +457,13 @@ apply_rollback_data(struct apply *a, const struct state_command *c, struct value
 		    (unsigned long long)v->version,
 		    v->version == d.history.version ? "is active" : "was never active");
 	if (!d.before.known && v->sha256.len != 0)
-		e = data_check_new(a, args.region, args.path);
+		e = data_check_new(a, SCOPE_OF(args), args.path);
 	if (e != OK)
 		return e;
 	set_fetched(&d, data_fetched_sha256(&d.before));
 	activate(a, &d, v, args.note, true);
-	undone.region = args.region;
+	undone.scope = SCOPE_OF(args);
+	undone.path = args.path;
 	undone.revision = v->until;
 	e = edit_save(a, &d, v->version, ret);
 	return e != OK || undone.revision == 0 ? e : capacity_restore(a, &undone, NULL);
@@ -457,15 +472,16 @@ apply_rollback_data(struct apply *a, const struct state_command *c, struct value
 /* Queries */
 
 enum err
-state_data_history(struct state_view *view, struct str key, struct arena *arena, struct value *ret,
-    struct diag *diag)
+state_data_history(struct state_view *view, struct scope scope, struct str path,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct value row = VALUE_UNDEF, history = VALUE_UNDEF;
 	struct edit d;
-	enum err e = state_get(view, STATE_TABLE_DATA, key, arena, &row, diag);
+	enum err e = state_get_in_scope(view, STATE_TABLE_DATA, scope, path, arena, &row, diag);
 
 	if (e == OK || e == ERR_NOTFOUND)
-		e = state_get(view, STATE_TABLE_DATA_HISTORY, key, arena, &history, diag);
+		e = state_get_in_scope(view, STATE_TABLE_DATA_HISTORY, scope, path, arena, &history,
+		    diag);
 	if (e != OK && (e != ERR_NOTFOUND || !value_defined(row)))
 		return e;
 	edit_init(&d, arena, row, history);
@@ -483,8 +499,9 @@ bundle_is_held(struct state_view *view, const struct row_document *source, struc
 	struct store_key key;
 
 	held_change_read(source->held, &held);
-	key = key_from_version(source->region, held.version);
-	IGNORE_RESULT(state_get(view, STATE_TABLE_ACTIVE, source->region, arena, &row, NULL));
+	key = key_from_version(SCOPE_OF(*source), held.version);
+	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_ACTIVE, SCOPE_OF(*source), STR(""),
+	    arena, &row, NULL));
 	row_active_read(row, &active);
 	return active.activation < held.revision && active.rollout.version < held.version &&
 	    row_get(view->txn, STORE_VERSION, &key, arena, &row, NULL) == OK;

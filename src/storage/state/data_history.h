@@ -9,7 +9,7 @@
 enum {
 	DATA_VERSIONS_MAX = 10, /* per document */
 	DATA_HISTORY_SHARE = 128, /* Old versions may use the quota divided by this. */
-	DATA_DELETED_MAX = 8, /* deleted documents per region that keep their history */
+	DATA_DELETED_MAX = 8, /* deleted documents per scope that keep their history */
 	DATA_HISTORIES_MAX = STATE_DATA_DOCS_MAX + (STATE_REGIONS_MAX + 1) * DATA_DELETED_MAX,
 };
 
@@ -67,14 +67,15 @@ struct str data_fetched_sha256(const struct row_document *document);
 MUST_CHECK enum err state_held_changes(struct state_view *view, struct arena *arena,
     struct value *ret, struct diag *diag);
 
-/* Gets the history row of the document "REGION/PATH". It is empty before a source has
+/* Gets the history row of a document. It is empty before a source has
  * delivered. Returns ERR_NOTFOUND if the path is unknown. */
-MUST_CHECK enum err state_data_history(struct state_view *view, struct str key, struct arena *arena,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_data_history(struct state_view *view, struct scope scope, struct str path,
+    struct arena *arena, struct value *ret, struct diag *diag);
 
 /* A put or deletion that has not been committed. */
 struct data_change {
-	struct str region, path;
+	struct scope scope;
+	struct str path;
 	struct value value; /* undefined for a deletion */
 };
 

@@ -9,6 +9,13 @@
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
+/* The active rows of an object's scopes, by level. Decisions do not change these rows, so the
+ * next decision of a command reads only those of the scopes that differ. */
+struct active_layers {
+	struct scope scope; /* of the object; empty before the first one */
+	struct row_active rows[SCOPE_LEVELS];
+};
+
 struct decision_ctx { /* the decision being applied */
 	struct args_decision row; /* decoded from `raw` */
 	struct value raw, recorded_inputs;
@@ -20,7 +27,7 @@ struct decision_ctx { /* the decision being applied */
 	struct value evaluated; /* `object` as ticks read it, with its emergency stop */
 	struct row_target target; /* `evaluated`, decoded, if it is a target */
 	struct row_circuit circuit; /* `evaluated`, decoded, if it is a circuit */
-	struct row_active active; /* the region's active bundle */
+	const struct active_layers *layers;
 };
 
 static const struct row_override *
@@ -123,11 +130,52 @@ check_circuit(const struct decision_ctx *d, bool overridden)
 	return reason;
 }
 
-/* Returns true if a rollout's candidate version controls this object. */
-static bool
-is_canary(const struct decision_ctx *d)
+struct expected_layer {
+	uint64_t activation;
+	struct str sha256;
+};
+
+/* Lists the bundles that decide about the object now, outermost first, and returns their number.
+ * The candidate of the outermost rollout that controls the object replaces its scope's bundle. */
+static size_t
+expected_layers(const struct decision_ctx *d, struct expected_layer ret[SCOPE_LEVELS])
 {
-	return state_rollout_controls(&d->active.rollout, d->row.key, d->object);
+	bool has_candidate = false;
+	size_t n = 0;
+
+	for (int level = LEVEL_GLOBAL; level >= LEVEL_NAMESPACE; level--) {
+		const struct row_active *active = &d->layers->rows[level];
+		const struct row_rollout *rollout = &active->rollout;
+
+		if (!has_candidate && state_rollout_controls(rollout, d->row.key, d->object)) {
+			ret[n++] = (struct expected_layer){ rollout->activation, rollout->sha256 };
+			has_candidate = true;
+		} else if (active->known) {
+			ret[n++] = (struct expected_layer){ active->activation, active->sha256 };
+		}
+	}
+	return n;
+}
+
+/* The latest activation alone would not show that an older bundle was deleted. */
+static bool
+has_current_layers(const struct decision_ctx *d)
+{
+	struct expected_layer layers[SCOPE_LEVELS];
+	struct value listed = d->row.activations;
+	size_t n = expected_layers(d, layers);
+	size_t n_listed = listed.tag == VALUE_ARRAY ? listed.len : 0;
+	uint64_t latest = 0;
+
+	if (n_listed != (n > 1 ? n : 0))
+		return false;
+	for (size_t i = 0; i < n; i++) {
+		if (n_listed != 0 &&
+		    !value_eq(listed.items[i], value_int((int64_t)layers[i].activation)))
+			return false;
+		latest = MAX(latest, layers[i].activation);
+	}
+	return d->row.activation == latest;
 }
 
 /* Returns the reason why the decision must be dropped, or NULL. */
@@ -143,8 +191,7 @@ stale_reason(const struct decision_ctx *d)
 		return "the object changed after the evaluation";
 	if (d->row.stop != (d->kind == ROW_CIRCUIT ? d->circuit.stop.time : d->target.stop.time))
 		return "an emergency stop began or ended after the evaluation";
-	if (d->row.activation !=
-	    (is_canary(d) ? d->active.rollout.activation : d->active.activation))
+	if (!has_current_layers(d))
 		return "another bundle version was activated after the evaluation";
 	if (d->row.tick <= (d->kind == ROW_CIRCUIT ? d->circuit.tick : d->target.tick))
 		return "a later tick was already decided";
@@ -164,6 +211,7 @@ object_after(struct apply *a, const struct decision_ctx *d)
 	const struct args_decision *row = &d->row;
 	struct value breaker = row->circuit, object;
 	struct value revision = wire_u64(a->arena, a->revision);
+	const char *bundles;
 
 	object = ROW_REWRITE(a->arena, d->object, object_common, .tick = value_int(row->tick),
 	    .memory = row->memory, .status = row->status, .baseline = wire_text(row->baseline));
@@ -174,7 +222,9 @@ object_after(struct apply *a, const struct decision_ctx *d)
 	for (uint32_t i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len; i++)
 		object = value_object_with(a->arena, object, breaker.pairs[i].key,
 		    breaker.pairs[i].val);
+	bundles = layers_summary(a->arena, row->layers);
 	return ROW_REWRITE(a->arena, object, object_common,
+	    .bundles = bundles[0] == '\0' ? VALUE_NIL : value_string_c(bundles),
 	    .desired = row->desired == UINT64_MAX ? VALUE_UNDEF : wire_u64(a->arena, row->desired),
 	    .proposed = row->proposed, .reason = wire_text(row->reason),
 	    .version = wire_u64(a->arena, row->version), .revision = revision,
@@ -305,12 +355,13 @@ previous_value(struct apply *a, const struct decision_ctx *d, struct value *ret)
 static struct value
 decision_row(struct apply *a, const struct decision_ctx *d, struct value before)
 {
-	struct str sha256 = is_canary(d) ? d->active.rollout.sha256 : d->active.sha256;
+	struct expected_layer layers[SCOPE_LEVELS];
+	size_t n = expected_layers(d, layers);
 
 	return ROW_REWRITE(a->arena, d->raw, decision, .memory_only = VALUE_NIL,
 	    .memory = VALUE_NIL, .baseline = VALUE_NIL, .revision = wire_u64(a->arena, a->revision),
 	    .from = wire_u64(a->arena, d->row.revision), .time = value_int(a->time),
-	    .sha256 = d->active.known ? value_string(sha256) : VALUE_UNDEF, .before = before);
+	    .sha256 = n != 0 ? value_string(layers[n - 1].sha256) : VALUE_UNDEF, .before = before);
 }
 
 static struct store_key
@@ -395,14 +446,28 @@ trim_decisions(struct apply *a)
 /* Command handler */
 
 static enum err
+layers_load(struct apply *a, struct scope scope, struct active_layers *layers)
+{
+	bool is_first = layers->scope.region.len == 0;
+	enum err e = OK;
+
+	for (enum scope_level level = 0; e == OK && (int)level < SCOPE_LEVELS; level++)
+		if (is_first ||
+		    !scope_eq(scope_outer(scope, level), scope_outer(layers->scope, level)))
+			e = active_get_own(a, scope_outer(scope, level), &layers->rows[level]);
+	layers->scope = scope;
+	return e;
+}
+
+static enum err
 decision_load(struct apply *a, struct value row, struct value recorded_inputs,
-    struct decision_ctx *ret)
+    struct active_layers *layers, struct decision_ctx *ret)
 {
 	struct decision_ctx d = { .raw = row,
+		.layers = layers,
 		.object = VALUE_UNDEF,
 		.recorded_inputs = recorded_inputs.tag == VALUE_NULL ? VALUE_UNDEF :
 								       recorded_inputs };
-	struct value active = VALUE_UNDEF;
 	enum err e;
 
 	args_decision_read(row, &d.row);
@@ -418,14 +483,13 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 	if (e == OK)
 		e = stop_add_to_object(a->txn, a->arena, &d.evaluated, a->diag);
 	if (e == OK)
-		e = active_get(a->txn, d.parts.region, a->arena, &active, a->diag);
+		e = layers_load(a, (struct scope){ d.parts.region, d.parts.space }, layers);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (d.kind == ROW_CIRCUIT)
 		row_circuit_read(d.evaluated, &d.circuit);
 	else
 		row_target_read(d.evaluated, &d.target);
-	row_active_read(active, &d.active);
 	*ret = d;
 	return OK;
 }
@@ -514,6 +578,7 @@ forecast_put(struct apply *a, const struct row_forecast_checkpoint *row, const c
 enum err
 apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 {
+	struct active_layers layers = { 0 };
 	struct args_decide args;
 	struct value *stale;
 	size_t n = 0, n_applied;
@@ -532,7 +597,7 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 		const char *reason = NULL;
 
 		e = decision_load(a, args.rows.items[i],
-		    value_get(args.recorded_inputs, value_int(i)), &d);
+		    value_get(args.recorded_inputs, value_int(i)), &layers, &d);
 		if (e != OK)
 			break;
 		reason = stale_reason(&d);

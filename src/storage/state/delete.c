@@ -4,12 +4,12 @@
 
 /* Bundles */
 
-/* Lists a region's versions, or returns ERR_NOTFOUND if it has none. */
+/* Lists a scope's versions, or returns ERR_NOTFOUND if it has none. */
 static enum err
-list_versions(struct apply *a, struct str region,
+list_versions(struct apply *a, struct scope scope,
     struct row_version versions[STATE_VERSIONS_MAX + 1], size_t *ret_n)
 {
-	struct store_key prefix = key_from_text(region);
+	struct store_key prefix = key_from_scope(scope);
 	struct store_cursor *cursor;
 	struct str key, bytes;
 	struct value row;
@@ -30,9 +30,9 @@ list_versions(struct apply *a, struct str region,
 	*ret_n = n;
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	return n != 0 ? OK :
-			err_set(a->diag, ERR_NOTFOUND,
-			    "region " STR_FMT " has no bundle of its own", STR_ARG(region));
+	return n != 0 ?
+	    OK :
+	    err_set(a->diag, ERR_NOTFOUND, "%s has no bundle", scope_describe(a->arena, scope));
 }
 
 /* Narrows `versions` to the requested one, if the command names one. */
@@ -45,25 +45,23 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 
 	if (args->version == 0)
 		return OK;
-	e = active_get_own(a, args->region, &active);
+	e = active_get_own(a, SCOPE_OF(*args), &active);
 	if (e != OK)
 		return e;
 	if (active.version == args->version)
 		return err_set(a->diag, ERR_REFUSED,
-		    "version %llu is active in region " STR_FMT
-		    ": activate another version first, or omit --version to remove all",
-		    (unsigned long long)args->version, STR_ARG(args->region));
+		    "version %llu is active in %s: activate another version first, "
+		    "or omit --version to remove all",
+		    (unsigned long long)args->version, scope_describe(a->arena, SCOPE_OF(*args)));
 	if (state_rollout_in_progress(&active.rollout) && active.rollout.version == args->version)
 		return err_set(a->diag, ERR_REFUSED,
-		    "version %llu is being rolled out in region " STR_FMT
-		    ": stop it with `regent rollout abort`",
-		    (unsigned long long)args->version, STR_ARG(args->region));
+		    "version %llu is being rolled out in %s: stop it with `regent rollout abort`",
+		    (unsigned long long)args->version, scope_describe(a->arena, SCOPE_OF(*args)));
 	if (state_rollout_is_watching(&active.rollout) && active.rollout.baseline == args->version)
 		return err_set(a->diag, ERR_REFUSED,
-		    "region " STR_FMT
-		    " returns to version %llu if the active one regresses: wait until the watch "
+		    "%s returns to version %llu if the active one regresses: wait until the watch "
 		    "ends",
-		    STR_ARG(args->region), (unsigned long long)args->version);
+		    scope_describe(a->arena, SCOPE_OF(*args)), (unsigned long long)args->version);
 	for (size_t i = 0; i < *n; i++) {
 		if (versions[i].version != args->version)
 			continue;
@@ -71,8 +69,8 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 		*n = 1;
 		return OK;
 	}
-	return err_set(a->diag, ERR_NOTFOUND, "region " STR_FMT " has no bundle version %llu",
-	    STR_ARG(args->region), (unsigned long long)args->version);
+	return err_set(a->diag, ERR_NOTFOUND, "%s has no bundle version %llu",
+	    scope_describe(a->arena, SCOPE_OF(*args)), (unsigned long long)args->version);
 }
 
 enum err
@@ -84,26 +82,26 @@ apply_delete_bundle(struct apply *a, const struct state_command *c, struct value
 	enum err e;
 
 	args_delete_bundle_read(c->args, &args);
-	e = list_versions(a, args.region, versions, &n);
+	e = list_versions(a, SCOPE_OF(args), versions, &n);
 	if (e == OK)
 		e = select_versions(a, &args, versions, &n);
 	if (e != OK)
 		return e;
 	for (size_t i = 0; e == OK && i < n; i++) {
-		struct store_key key = key_from_version(args.region, versions[i].version);
+		struct store_key key = key_from_version(SCOPE_OF(args), versions[i].version);
 
 		e = store_delete(a->txn, STORE_VERSION, &key, a->diag);
 		if (e == OK)
 			e = blob_unref(a, versions[i].sha256);
 	}
 	if (e == OK)
-		e = stream_set_version(a, args.region, versions[n - 1].version);
+		e = scope_raise_deleted_version(a, SCOPE_OF(args), versions[n - 1].version);
 	if (e == OK && args.version == 0)
-		e = active_delete(a, args.region);
+		e = active_delete(a, SCOPE_OF(args));
 	if (e == OK && args.version == 0)
-		e = bundle_source_delete(a, args.region);
+		e = bundle_source_delete(a, SCOPE_OF(args));
 	a->changed = true;
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(args)),
 	    .removed = wire_u64(a->arena, n));
 	return e;
 }
@@ -147,31 +145,36 @@ check_region_empty(struct apply *a, struct str region)
 	static const struct {
 		enum store_table table;
 		const char *label, *command;
+		bool by_scope; /* The command needs the flags of the row's scope. */
 	} tables[] = {
-		{ STORE_TARGET, "targets", "target delete" },
-		{ STORE_CIRCUIT, "circuits", "circuit delete" },
-		{ STORE_VERSION, "bundles", "bundle delete --region" },
-		{ STORE_DATA, "documents", "data delete" },
-		{ STORE_KEY, "keys", "auth signing-key delete" },
-		{ STORE_RECEIVER, "notification receivers", "notify delete --region" },
-		{ STORE_STOP, "emergency stops", "target release` or `regent circuit release" },
+		{ STORE_TARGET, "targets", "target delete", false },
+		{ STORE_CIRCUIT, "circuits", "circuit delete", false },
+		{ STORE_VERSION, "bundles", "bundle delete", true },
+		{ STORE_DATA, "documents", "data delete", true },
+		{ STORE_KEY, "keys", "auth signing-key delete", true },
+		{ STORE_RECEIVER, "notification receivers", "notify delete", true },
+		{ STORE_STOP, "emergency stops", "target release` or `regent circuit release",
+		    false },
 	};
-	struct store_key prefix = key_from_text(region);
 
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-		struct store_cursor *cursor;
+		struct scope_cursor cursor;
 		struct str key, bytes;
-		enum err e = store_cursor_open(a->txn, tables[i].table, &prefix, NULL, false,
-		    &cursor, a->diag);
+		enum err e;
 
-		if (e != OK)
-			return e;
-		e = store_cursor_next(cursor, &key, &bytes, a->diag);
-		store_cursor_close(cursor);
-		if (e == OK)
-			return err_set(a->diag, ERR_REFUSED,
-			    "region " STR_FMT " still has %s: `regent %s` removes them",
-			    STR_ARG(region), tables[i].label, tables[i].command);
+		scope_cursor_init(&cursor, a->txn, tables[i].table, REGION_SCOPE(region),
+		    SCAN_INNER);
+		e = scope_cursor_next(&cursor, &key, &bytes, a->diag);
+		if (e == OK) {
+			struct scope owner = key_scope(key);
+
+			e = err_set(a->diag, ERR_REFUSED,
+			    "%s still has %s: `regent %s%s%s` removes them",
+			    scope_describe(a->arena, owner), tables[i].label, tables[i].command,
+			    tables[i].by_scope ? " " : "",
+			    tables[i].by_scope ? scope_flags(a->arena, owner) : "");
+		}
+		scope_cursor_close(&cursor);
 		if (e != ERR_NOTFOUND)
 			return e;
 	}
@@ -195,9 +198,9 @@ apply_delete_region(struct apply *a, const struct state_command *c, struct value
 		    "there is no region " STR_FMT ": see `regent cluster region list`",
 		    STR_ARG(args.region));
 	if (e == OK)
-		e = data_history_trim(a, args.region, 0);
+		e = scope_delete_remains(a, REGION_SCOPE(args.region));
 	if (e == OK)
-		e = bundle_source_delete(a, args.region);
+		e = namespaces_delete(a, args.region);
 	if (e != OK)
 		return e;
 	a->changed = true;

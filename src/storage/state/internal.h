@@ -3,6 +3,7 @@
  * transaction, and may also return the fatal errors ERR_IO and ERR_CORRUPT. */
 #pragma once
 
+#include "storage/state/scopes.h"
 #include "storage/state/state.h"
 
 enum {
@@ -73,8 +74,8 @@ struct store_key key_from_text(struct str text);
 /* Builds the store key of a target or circuit. */
 struct store_key key_from_object(const struct state_key *key);
 
-/* Builds the store key of a region's bundle version. */
-struct store_key key_from_version(struct str region, uint64_t version);
+/* Builds the store key of a scope's bundle version. */
+struct store_key key_from_version(struct scope scope, uint64_t version);
 
 /* Builds a store key that has two text parts. */
 struct store_key key_from_pair(struct str region, struct str path);
@@ -168,6 +169,14 @@ MUST_CHECK enum err rows_delete(struct apply *a, enum store_table table,
 
 /* Records a change for the change feed. Copies `region` and `key`. */
 void feed_record_change(struct apply *a, struct str region, const char *kind, struct str key);
+/* Records a change of a scope's active bundle, with the key "SCOPE". */
+void feed_record_bundle(struct apply *a, struct scope scope);
+/* Records a change of a document, with the key "SCOPE:PATH". */
+void feed_record_document(struct apply *a, struct scope scope, struct str path);
+/* Returns the scope of such a key, from which it borrows. */
+struct scope feed_key_scope(struct str key);
+/* Builds the store key of the active row or the document that such a key names. */
+struct store_key key_from_feed(struct str key);
 /* Records that a target's row was replaced, like feed_record_change(). */
 void feed_record_target(struct apply *a, struct str region, struct str key, struct value before,
     struct value after);
@@ -187,12 +196,12 @@ uint64_t stream_deleted_version(struct str bytes);
 
 /* Recreates a region's stream at the entry's revision. */
 MUST_CHECK enum err stream_restore(struct apply *a, struct str region, uint64_t version);
-/* Gets the region's own active row, which is empty if there is none. */
-MUST_CHECK enum err active_get_own(struct apply *a, struct str region, struct row_active *ret);
-/* Deletes the region's active row, if any, so that it falls back to the default bundle. */
-MUST_CHECK enum err active_delete(struct apply *a, struct str region);
+/* Gets the scope's active row, which is empty if there is none. */
+MUST_CHECK enum err active_get_own(struct apply *a, struct scope scope, struct row_active *ret);
+/* Deletes the scope's active row, if any. */
+MUST_CHECK enum err active_delete(struct apply *a, struct scope scope);
 /* Gets a bundle version, or returns ERR_NOTFOUND. */
-MUST_CHECK enum err version_get(struct apply *a, struct str region, uint64_t version,
+MUST_CHECK enum err version_get(struct apply *a, struct scope scope, uint64_t version,
     struct row_version *ret);
 /* Activates `version` in place of `old`, as a rollback if `rollback` is set. */
 MUST_CHECK enum err activate_version(struct apply *a, const struct row_version *version,
@@ -202,10 +211,11 @@ MUST_CHECK enum err begin_rollout(struct apply *a, const struct row_version *ver
     const struct row_active *old, const struct state_command *c, struct value *ret);
 /* A change that is being undone. */
 struct undone_change {
-	struct str region; /* or "*" */
+	struct scope scope;
 	uint64_t revision; /* at which it was made */
-	struct str sha256; /* only this bundle's decisions count; empty for any */
+	struct str sha256; /* of the bundle; empty for a document */
 	const char *reason; /* for the decision history; part of the state hash */
+	struct str path; /* of the document; empty for a bundle */
 };
 /* Makes the next tick return the targets that have shrunk since the change to their
  * earlier size, and probe the open circuits. Stores some of the sizes by key, or null,
@@ -216,7 +226,7 @@ MUST_CHECK enum err capacity_restore(struct apply *a, const struct undone_change
 MUST_CHECK enum err stop_rollout(struct apply *a, const struct row_active *active,
     struct str reason, struct value *ret);
 struct args_push_bundle;
-/* Gets the row that records the region's deliveries, which may not exist yet. Returns
+/* Gets the row that records the scope's deliveries, which may not exist yet. Returns
  * ERR_CONFLICT if the push comes from a replaced source, or repeats an agent's delivery. */
 MUST_CHECK enum err bundle_source_check_delivery(struct apply *a,
     const struct args_push_bundle *push, struct row_document *ret);
@@ -224,13 +234,13 @@ MUST_CHECK enum err bundle_source_check_delivery(struct apply *a,
  * `version` as held. */
 MUST_CHECK enum err bundle_source_record_delivery(struct apply *a, const struct row_document *row,
     const struct args_push_bundle *push, uint64_t version);
-/* Returns ERR_REFUSED if the region polls a source, and so cannot be deleted. */
+/* Returns ERR_REFUSED if the region or one of its namespaces polls a source. */
 MUST_CHECK enum err bundle_source_check_absent(struct apply *a, struct str region);
-/* Deletes the region's bundle source and the record of its last delivery, if any. */
-MUST_CHECK enum err bundle_source_delete(struct apply *a, struct str region);
-/* Gets {sha256, size} of the document that a region sees at `path`, or null. */
-MUST_CHECK enum err data_public(struct store_txn *txn, struct str region, struct str path,
-    struct arena *arena, struct value *ret, struct diag *diag);
+/* Deletes the scope's bundle source and the record of its last delivery, if any. */
+MUST_CHECK enum err bundle_source_delete(struct apply *a, struct scope scope);
+/* Gets {sha256, size} of the document with this key in the change feed, or null. */
+MUST_CHECK enum err data_public(struct store_txn *txn, struct str feed_key, struct arena *arena,
+    struct value *ret, struct diag *diag);
 /* Returns the bytes that count toward the quota. */
 uint64_t quota_used_bytes(struct store_txn *txn);
 /* Returns the usage from which only commands that free space run. */
@@ -335,10 +345,10 @@ MUST_CHECK enum err active_get(struct store_txn *txn, struct str region, struct 
 /* Documents */
 
 /* Returns ERR_NOTFOUND with a message about the document. */
-MUST_CHECK enum err data_not_found(struct apply *a, struct str region, struct str path);
+MUST_CHECK enum err data_not_found(struct apply *a, struct scope scope, struct str path);
 /* Checks that a new document conflicts with no other path and is within the limits. */
-MUST_CHECK enum err data_check_new(struct apply *a, struct str region, struct str path);
-/* Writes `after` at the region and path of `before`, and publishes new content. A row
+MUST_CHECK enum err data_check_new(struct apply *a, struct scope scope, struct str path);
+/* Writes `after` at the scope and path of `before`, and publishes new content. A row
  * without content, source and held version is deleted. */
 MUST_CHECK enum err data_replace(struct apply *a, const struct row_document *before,
     const struct row_document *after);
@@ -346,8 +356,8 @@ MUST_CHECK enum err data_replace(struct apply *a, const struct row_document *bef
 command_fn data_add_version;
 /* Adds or drops the references of a history row to its blobs. */
 MUST_CHECK enum err data_history_ref(struct apply *a, struct value history, bool add);
-/* Keeps the histories of at most `keep` deleted documents of a region. */
-MUST_CHECK enum err data_history_trim(struct apply *a, struct str region, size_t keep);
+/* Keeps the histories of at most `keep` deleted documents of a scope. */
+MUST_CHECK enum err data_history_trim(struct apply *a, struct scope scope, size_t keep);
 /* Builds a held_change (data_history.h) that starts at this entry. */
 struct value held_change_value(struct apply *a, uint64_t version, struct str reason, bool retry);
 

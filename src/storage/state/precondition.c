@@ -2,7 +2,7 @@
  * keeps one user from overwriting another's change.
  *
  * The precondition applies to the one row that a command changes. For bundle
- * commands that is the region's active row, and for a region it is its stream. */
+ * commands that is the scope's active row, and for a region it is its stream. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -14,20 +14,21 @@ struct subject {
 };
 
 static struct subject
-pair_subject(struct apply *a, enum store_table table, struct str first, struct str second)
+named_subject(struct apply *a, enum store_table table, struct scope scope, struct str name)
 {
-	return (struct subject){ table, key_from_pair(first, second),
-		arena_printf(a->arena, STR_FMT "/" STR_FMT, STR_ARG(first), STR_ARG(second)) };
+	return (struct subject){ table, key_in_scope(scope, name),
+		scope_row_name(a->arena, scope, name) };
 }
 
 static struct subject
 grant_subject(struct apply *a, const struct args_common *common)
 {
 	struct str region = common->region.p == NULL ? STR("*") : common->region;
-	struct subject subject = pair_subject(a, STORE_GRANT, common->principal, region);
 
-	subject.key = key_from_grant(common->principal, region, common->namespace);
-	return subject;
+	return (struct subject){ STORE_GRANT,
+		key_from_grant(common->principal, region, common->namespace),
+		arena_printf(a->arena, STR_FMT "/" STR_FMT, STR_ARG(common->principal),
+		    STR_ARG(region)) };
 }
 
 static struct subject
@@ -63,26 +64,26 @@ command_subject(struct apply *a, const struct state_command *c, const struct arg
 	case STATE_ROLLBACK_DATA:
 	case STATE_APPROVE_DATA:
 	case STATE_REJECT_DATA:
-		return pair_subject(a, STORE_DATA, common->region, common->path);
+		return named_subject(a, STORE_DATA, SCOPE_OF(*common), common->path);
 	case STATE_GRANT_ROLE:
 	case STATE_REVOKE_ROLE:
 		return grant_subject(a, common);
 	case STATE_ADD_SIGNING_KEY:
 	case STATE_DELETE_SIGNING_KEY:
-		return pair_subject(a, STORE_KEY, common->region, common->name);
+		return named_subject(a, STORE_KEY, SCOPE_OF(*common), common->name);
 	case STATE_DELETE_AGENT:
 		return (struct subject){ STORE_AGENT, key_from_text(common->agent),
 			arena_printf(a->arena, "agent " STR_FMT, STR_ARG(common->agent)) };
 	case STATE_SET_BUNDLE_SOURCE:
 	case STATE_DELETE_BUNDLE_SOURCE:
-		return (struct subject){ STORE_SOURCE, key_from_text(common->region),
-			arena_printf(a->arena, "the bundle source of region " STR_FMT,
-			    STR_ARG(common->region)) };
+		return (struct subject){ STORE_SOURCE, key_from_scope(SCOPE_OF(*common)),
+			arena_printf(a->arena, "the bundle source of %s",
+			    scope_describe(a->arena, SCOPE_OF(*common))) };
 	default: /* bundles, and regions */
-		return (struct subject){ STORE_ACTIVE, key_from_text(common->region),
-			arena_printf(a->arena, "%s " STR_FMT,
-			    c->kind == STATE_DELETE_REGION ? "region" : "the bundle of region",
-			    STR_ARG(common->region)) };
+		return (struct subject){ STORE_ACTIVE, key_from_scope(SCOPE_OF(*common)),
+			arena_printf(a->arena, "%s%s",
+			    c->kind == STATE_DELETE_REGION ? "" : "the bundle of ",
+			    scope_describe(a->arena, SCOPE_OF(*common))) };
 	}
 }
 
@@ -138,9 +139,12 @@ state_command_subject(const struct state_command *command)
 	args_common_read(command->args, &common);
 	if (common.key.len != 0)
 		return hash_bytes(common.key.p, common.key.len);
-	for (size_t i = 0; i < 5; i++) {
+	/* A revocation without a namespace changes all of the user's roles. */
+	if (common.principal.len != 0)
+		common.namespace = STR("");
+	for (size_t i = 0; i < 6; i++) {
 		struct str part = (struct str[]){ common.region, common.path, common.name,
-			common.principal, common.agent }[i];
+			common.principal, common.agent, common.namespace }[i];
 
 		if (part.len != 0)
 			subject = subject * 31 + hash_bytes(part.p, part.len) + i;

@@ -3,29 +3,32 @@
 #include "base/region_key.h"
 #include "storage/state/internal.h"
 
+/* What the keys of a table start with. */
+enum key_start { BY_OTHER, BY_REGION, BY_OBJECT /* region and namespace */, BY_SCOPE };
+
 static const struct {
 	enum store_table table;
 	const char *label;
-	bool by_region; /* keys start with the region */
+	enum key_start start;
 } tables[] = {
-	[STATE_TABLE_TARGET] = { STORE_TARGET, "target", true },
-	[STATE_TABLE_CIRCUIT] = { STORE_CIRCUIT, "circuit", true },
-	[STATE_TABLE_VERSION] = { STORE_VERSION, "bundle version", true },
-	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", false },
-	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", false },
-	[STATE_TABLE_DATA] = { STORE_DATA, "document", true },
-	[STATE_TABLE_DATA_HISTORY] = { STORE_DATA_HISTORY, "document", true },
-	[STATE_TABLE_OVERRIDE] = { STORE_OVERRIDE, "overridden object", true },
-	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", false },
-	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
-	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
-	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
-	[STATE_TABLE_REVOCATION] = { STORE_REVOCATION, "revocation of", true },
-	[STATE_TABLE_REGION] = { STORE_REGION, "setting of region", true },
-	[STATE_TABLE_PULL] = { STORE_SOURCE, "bundle source in region", true },
-	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
-	[STATE_TABLE_RECEIVER] = { STORE_RECEIVER, "receiver", true },
-	[STATE_TABLE_STOP] = { STORE_STOP, "emergency stop", true },
+	[STATE_TABLE_TARGET] = { STORE_TARGET, "target", BY_OBJECT },
+	[STATE_TABLE_CIRCUIT] = { STORE_CIRCUIT, "circuit", BY_OBJECT },
+	[STATE_TABLE_VERSION] = { STORE_VERSION, "bundle version", BY_SCOPE },
+	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", BY_SCOPE },
+	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", BY_OTHER },
+	[STATE_TABLE_DATA] = { STORE_DATA, "document", BY_SCOPE },
+	[STATE_TABLE_DATA_HISTORY] = { STORE_DATA_HISTORY, "document", BY_SCOPE },
+	[STATE_TABLE_OVERRIDE] = { STORE_OVERRIDE, "overridden object", BY_OBJECT },
+	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", BY_OTHER },
+	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", BY_OTHER },
+	[STATE_TABLE_KEY] = { STORE_KEY, "key", BY_SCOPE },
+	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", BY_OTHER },
+	[STATE_TABLE_REVOCATION] = { STORE_REVOCATION, "revocation of", BY_REGION },
+	[STATE_TABLE_REGION] = { STORE_REGION, "setting of region", BY_SCOPE },
+	[STATE_TABLE_PULL] = { STORE_SOURCE, "bundle source in", BY_SCOPE },
+	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", BY_OBJECT },
+	[STATE_TABLE_RECEIVER] = { STORE_RECEIVER, "receiver", BY_REGION },
+	[STATE_TABLE_STOP] = { STORE_STOP, "emergency stop", BY_REGION },
 };
 
 /* Parses the text form of a row's key. */
@@ -69,13 +72,15 @@ table_key(enum state_table table, struct str text, struct store_key *ret, struct
 			*ret = key_from_object(&parts);
 		return e;
 	case STATE_TABLE_VERSION:
-		slash = str_find(text, STR("/"), 0);
+		slash = (ptrdiff_t)text.len - 1;
+		while (slash >= 0 && text.p[slash] != '/')
+			slash--;
 		if (slash < 0 ||
 		    !str_to_u64(str_from(text.p + slash + 1, text.len - (size_t)slash - 1),
 			&number))
 			return err_set(diag, ERR_INVAL,
 			    "a bundle version must have the form REGION/NUMBER");
-		*ret = key_from_version(str_from(text.p, (size_t)slash), number);
+		*ret = key_from_version(scope_parse(str_from(text.p, (size_t)slash)), number);
 		return OK;
 	case STATE_TABLE_AUDIT:
 		if (!str_to_u64(text, &number))
@@ -135,6 +140,33 @@ state_get(struct state_view *view, enum state_table table, struct str text, stru
 	return e == OK ? add_stop(view, table, arena, ret, diag) : e;
 }
 
+enum err
+state_get_in_scope(struct state_view *view, enum state_table table, struct scope scope,
+    struct str name, struct arena *arena, struct value *ret, struct diag *diag)
+{
+	struct store_key key = key_in_scope(scope, name);
+	enum err e = key.bad || state_scope_check(scope, NULL) != OK ?
+	    ERR_NOTFOUND :
+	    row_get(view->txn, tables[table].table, &key, arena, ret, diag);
+
+	if (e != ERR_NOTFOUND)
+		return e;
+	name.len = MIN(name.len, (size_t)STATE_DATA_PATH_MAX);
+	return err_set(diag, e, "there is no %s %s", tables[table].label,
+	    scope_row_name(arena, scope, name));
+}
+
+enum err
+state_get_version(struct state_view *view, struct scope scope, uint64_t version,
+    struct arena *arena, struct row_version *ret, struct diag *diag)
+{
+	struct apply a = { .txn = view->txn, .arena = arena, .diag = diag };
+
+	if (state_scope_check(scope, diag) != OK)
+		return ERR_INVAL;
+	return version_get(&a, scope, version, ret);
+}
+
 /* Lists */
 
 /* Decodes a listed row. The override table is an index, so its entries resolve
@@ -167,8 +199,6 @@ static bool
 is_visible(const struct state_view *view, enum state_table table, const struct state_list_query *q,
     const struct row_object_ref *ref)
 {
-	struct row_grant grant = { .namespace = STR("") };
-
 	if (q->region.len > 0 && ref->region.len > 0 && !str_eq(q->region, ref->region))
 		return false;
 	if (table == STATE_TABLE_TARGET || table == STATE_TABLE_CIRCUIT ||
@@ -176,12 +206,27 @@ is_visible(const struct state_view *view, enum state_table table, const struct s
 		return state_access_can_read(view->access, ref->key);
 	if (table == STATE_TABLE_STOP)
 		return state_access_overlaps(view->access, ref->key);
-	if (table == STATE_TABLE_GRANT) {
-		row_grant_read(ref->raw, &grant);
-		if (q->space.len != 0 && !str_eq(q->space, grant.namespace))
-			return false;
-	}
-	return state_access_role(view->access, ref->region, grant.namespace) != STATE_NO_ROLE;
+	if (table == STATE_TABLE_GRANT && q->space.len != 0 && !str_eq(q->space, ref->namespace))
+		return false;
+	return state_access_role(view->access, ref->region, ref->namespace) != STATE_NO_ROLE;
+}
+
+/* Returns true if the key lies in the region and the namespaces that the query selects. */
+static bool
+is_selected(enum state_table table, const struct state_list_query *q, struct str key)
+{
+	struct scope scope;
+
+	if (tables[table].start == BY_OBJECT)
+		return q->space.len == 0 || str_eq(q->space, key_name(key));
+	if (tables[table].start != BY_SCOPE)
+		return true;
+	scope = key_scope(key);
+	if (table == STATE_TABLE_REGION && scope.namespace.len != 0)
+		return false; /* a row of the registry of namespaces (scopes.c) */
+	if (q->region.len != 0 && !str_eq(q->region, scope.region))
+		return false;
+	return str_eq(q->space, scope.namespace) || (q->space.len == 0 && q->with_namespaces);
 }
 
 /* A page under construction. */
@@ -247,15 +292,31 @@ list_from(enum state_table table, const struct state_list_query *query, struct s
 	return e;
 }
 
+/* Returns a prefix of all keys that the query selects. */
+static struct store_key
+list_prefix(enum key_start start, const struct state_list_query *q)
+{
+	struct store_key prefix = { 0 };
+
+	if (q->region.len == 0 || start == BY_OTHER)
+		return prefix;
+	if (start == BY_OBJECT && q->space.len != 0)
+		return key_from_pair(q->region, q->space);
+	if (start != BY_SCOPE)
+		return key_from_text(q->region);
+	if (q->space.len != 0 || !q->with_namespaces)
+		return key_from_scope((struct scope){ q->region, q->space });
+	store_key_add_bytes(&prefix, q->region.p, q->region.len);
+	return prefix;
+}
+
 static enum err
 list_open(struct state_view *view, enum state_table table, const struct state_list_query *q,
     struct store_cursor **ret, struct diag *diag)
 {
-	struct store_key prefix = { 0 }, from = { 0 };
+	struct store_key prefix = list_prefix(tables[table].start, q), from = { 0 };
 	enum err e = OK;
 
-	if (q->region.len > 0 && tables[table].by_region)
-		store_key_add_str(&prefix, q->region);
 	if (q->after.len > 0 || q->cursor.len > 0)
 		e = list_from(table, q, &from, diag);
 	return e != OK ? e :
@@ -277,10 +338,14 @@ state_list_page(struct state_view *view, enum state_table table, const struct st
 
 	if (e != OK)
 		return e;
+	if (q->limit == 0 && q->bytes == 0 && tables[table].start == BY_SCOPE)
+		rows.limit = SIZE_MAX;
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
 		struct row_object_ref ref;
 		struct value row;
 
+		if (!is_selected(table, q, key))
+			continue;
 		e = list_row(view, table, key, bytes, arena, &row, diag);
 		if (e != OK)
 			break;
@@ -308,7 +373,7 @@ enum err
 state_list(struct state_view *view, enum state_table table, const struct state_list_query *query,
     struct arena *arena, struct value *ret, struct diag *diag)
 {
-	static const struct state_list_query everything = { .limit = 0 };
+	static const struct state_list_query everything = { .with_namespaces = true };
 	struct state_page page;
 	enum err e = state_list_page(view, table, query == NULL ? &everything : query, arena, &page,
 	    diag);
@@ -427,6 +492,58 @@ state_decisions(struct state_view *view, const struct state_decision_query *quer
 }
 
 /* Bundles */
+
+static void
+catalog_add(struct catalog *catalog, enum store_table table, struct value value,
+    struct arena *arena)
+{
+	struct row_document document;
+	struct row_active active;
+
+	if (table == STORE_ACTIVE) {
+		row_active_read(value, &active);
+		avec_push(arena, &catalog->bundles,
+		    ((struct catalog_bundle){ scope_copy(arena, SCOPE_OF(active)), active.version,
+			active.activation,
+			value_str(value_copy(arena, value_string(active.sha256))) }));
+		return;
+	}
+	row_document_read(value, &document);
+	if (document.sha256.len != 0)
+		avec_push(arena, &catalog->documents,
+		    ((struct catalog_document){ scope_copy(arena, SCOPE_OF(document)),
+			value_str(value_copy(arena, value_string(document.path))),
+			value_str(value_copy(arena, value_string(document.sha256))) }));
+}
+
+enum err
+state_catalog(struct state_view *view, struct scope scope, struct arena *arena, struct catalog *ret,
+    struct diag *diag)
+{
+	static const enum store_table scanned[] = { STORE_ACTIVE, STORE_DATA };
+	struct arena *scratch = arena_new(); /* An active row may hold a rollout's evidence. */
+	struct catalog catalog = { 0 };
+	enum err e = ERR_NOTFOUND;
+
+	for (size_t i = 0; e == ERR_NOTFOUND && i < ARRAY_LEN(scanned); i++) {
+		struct scope_cursor cursor;
+		struct str key, bytes;
+		struct value row;
+
+		scope_cursor_init(&cursor, view->txn, scanned[i], scope, SCAN_OVERLAPPING);
+		while ((e = scope_cursor_next(&cursor, &key, &bytes, diag)) == OK &&
+		    (e = row_decode(scratch, bytes, &row, diag)) == OK) {
+			catalog_add(&catalog, scanned[i], row, arena);
+			arena_reset(scratch);
+		}
+		scope_cursor_close(&cursor);
+	}
+	arena_free(scratch);
+	if (e != ERR_NOTFOUND)
+		return e;
+	*ret = catalog;
+	return OK;
+}
 
 enum err
 state_active(struct state_view *view, struct str region, struct arena *arena, struct value *ret,

@@ -12,6 +12,7 @@
 /* A blob whose upload has started, and to which no row refers yet. */
 struct pending_upload {
 	char region[STATE_NAME_MAX + 1], sha256[SHA256_HEX_SIZE];
+	char space[STATE_NAME_MAX + 1]; /* empty for the region's own blob */
 	uint64_t size;
 	int64_t started_ns; /* monotonic */
 	bool idle; /* no chunk has arrived recently */
@@ -22,6 +23,7 @@ struct quota_reservation {
 	LIST_ENTRY(quota_reservation) link;
 	bool held;
 	char region[STATE_NAME_MAX + 1];
+	char space[STATE_NAME_MAX + 1]; /* empty unless it counts toward a namespace's share */
 	enum state_table table;
 	uint64_t rows, bytes;
 };

@@ -1,7 +1,7 @@
 /* State machine of progressive bundle rollouts: backtest (replay), shadow
  * evaluation, canary, and finally a normal activation.
  *
- * A rollout is stored in the region's active row, so another activation or a
+ * A rollout is stored in the scope's active row, so another activation or a
  * rollback ends it. The leader compares the two versions at each tick and
  * commits its results and phase changes, so that a new leader can continue. Its
  * commands name the rollout and step, so a concurrent user action wins. After a
@@ -94,7 +94,7 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key, struct
 static enum err
 active_put(struct apply *a, const struct row_active *active, struct value rollout)
 {
-	struct store_key key = key_from_text(active->region);
+	struct store_key key = key_from_scope(SCOPE_OF(*active));
 
 	return row_put(a->txn, STORE_ACTIVE, &key,
 	    ROW_REWRITE(a->arena, active->raw, active, .rollout = rollout,
@@ -135,7 +135,7 @@ rollout_put(struct apply *a, const struct row_active *active, struct value rollo
 
 /* Restores the capacity that the candidate removed, if it controls any object. */
 static enum err
-withdraw_candidate(struct apply *a, struct str region, struct row_rollout *rollout)
+withdraw_candidate(struct apply *a, struct scope scope, struct row_rollout *rollout)
 {
 	struct value sizes = VALUE_UNDEF;
 	enum err e;
@@ -144,7 +144,7 @@ withdraw_candidate(struct apply *a, struct str region, struct row_rollout *rollo
 	    !(state_rollout_in_progress(rollout) && rollout->step == ROW_STEP_CANARY))
 		return OK;
 	e = capacity_restore(a,
-	    &(struct undone_change){ region, rollout->activation, rollout->sha256,
+	    &(struct undone_change){ scope, rollout->activation, rollout->sha256,
 		arena_printf(a->arena, "version %llu was rolled back",
 		    (unsigned long long)rollout->version) },
 	    &sizes);
@@ -179,11 +179,11 @@ finish(struct apply *a, const struct row_active *old, struct value rollout, stru
 		VALUE_NIL :
 		value_int(a->time +
 		    (int64_t)MIN(row.rules.watch_s, (uint64_t)WATCH_S_MAX) * NS_PER_S));
-	e = version_get(a, old->region, row.version, &version);
+	e = version_get(a, SCOPE_OF(*old), row.version, &version);
 	if (e == OK)
 		e = activate_version(a, &version, old, false, row.note, ret);
 	if (e == OK)
-		e = active_get_own(a, old->region, &active);
+		e = active_get_own(a, SCOPE_OF(*old), &active);
 	return e != OK ? e :
 			 rollout_put(a, &active,
 			     ROW_REWRITE(a->arena, rollout, rollout,
@@ -230,7 +230,7 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 		return finish(a, active, rollout, ret);
 	e = rollout_put(a, active, rollout);
 	a->changed |= e == OK;
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(active->region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(*active)),
 	    .version = wire_u64(a->arena, current.version),
 	    .step = row_enum_value(ROW_ENUM_step, (int)step));
 	return e;
@@ -267,7 +267,7 @@ begin_rollout(struct apply *a, const struct row_version *version, const struct r
 		.note = wire_text(args.note)),
 	    ROW_STEP_REPLAY, ret);
 	return e == OK && state_rollout_in_progress(&replaced) ?
-	    withdraw_candidate(a, old->region, &replaced) :
+	    withdraw_candidate(a, SCOPE_OF(*old), &replaced) :
 	    e;
 }
 
@@ -282,21 +282,19 @@ apply_start_rollout(struct apply *a, const struct state_command *c, struct value
 	enum err e;
 
 	args_start_rollout_read(c->args, &args);
-	e = version_get(a, args.region, args.version, &version);
+	e = version_get(a, SCOPE_OF(args), args.version, &version);
 	if (e == OK)
-		e = active_get_own(a, args.region, &old);
+		e = active_get_own(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
 	if (!old.known)
 		return err_set(a->diag, ERR_REFUSED,
-		    "region " STR_FMT
-		    " has no active bundle to compare version %llu with: use `regent bundle "
+		    "%s has no active bundle to compare version %llu with: use `regent bundle "
 		    "activate` instead",
-		    STR_ARG(args.region), (unsigned long long)args.version);
+		    scope_describe(a->arena, SCOPE_OF(args)), (unsigned long long)args.version);
 	if (old.version == args.version)
-		return err_set(a->diag, ERR_REFUSED,
-		    "version %llu is active in region " STR_FMT " already",
-		    (unsigned long long)args.version, STR_ARG(args.region));
+		return err_set(a->diag, ERR_REFUSED, "version %llu is active in %s already",
+		    (unsigned long long)args.version, scope_describe(a->arena, SCOPE_OF(args)));
 	if (value_defined(args.staging))
 		old.staging = args.staging;
 	return begin_rollout(a, &version, &old, c, ret);
@@ -315,7 +313,7 @@ set_phase(struct apply *a, const struct row_active *active, enum row_phase to, s
 		.reason = reason.len == 0 ? VALUE_NIL : value_string(reason)));
 
 	a->changed |= e == OK;
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(active->region),
+	*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(SCOPE_OF(*active)),
 	    .version = wire_u64(a->arena, current->version),
 	    .step = row_enum_value(ROW_ENUM_step, (int)current->step));
 	return e;
@@ -334,14 +332,14 @@ halt(struct apply *a, const struct row_active *old, struct str reason, struct va
 	enum err e = OK;
 
 	if (watching) {
-		e = version_get(a, old->region, rollout.baseline, &baseline);
+		e = version_get(a, SCOPE_OF(*old), rollout.baseline, &baseline);
 		if (e == OK)
 			e = activate_version(a, &baseline, old, true, reason, ret);
 		if (e == OK)
-			e = active_get_own(a, old->region, &active);
+			e = active_get_own(a, SCOPE_OF(*old), &active);
 	}
 	if (e == OK)
-		e = withdraw_candidate(a, old->region, &rollout);
+		e = withdraw_candidate(a, SCOPE_OF(*old), &rollout);
 	if (e != OK)
 		return e;
 	if (watching)
@@ -383,13 +381,13 @@ is_inconclusive(const struct row_rollout *rollout)
 	return rollout->phase == ROW_WAITING && rollout->verdict == ROW_VERDICT_INCONCLUSIVE;
 }
 
-/* Checks that the region has a rollout with steps left. */
+/* Checks that the scope has a rollout with steps left. */
 static enum err
-check_unfinished(struct apply *a, struct str region, const struct row_rollout *current)
+check_unfinished(struct apply *a, struct scope scope, const struct row_rollout *current)
 {
 	if (!current->known || current->phase == ROW_DONE)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "no rollout is in progress in region " STR_FMT, STR_ARG(region));
+		return err_set(a->diag, ERR_NOTFOUND, "no rollout is in progress in %s",
+		    scope_describe(a->arena, scope));
 	if (current->rolled_back)
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu was rolled back: " STR_FMT
@@ -401,15 +399,15 @@ check_unfinished(struct apply *a, struct str region, const struct row_rollout *c
 /* Gets the active row for a user's command. Checks that the candidate is the version that
  * the user saw, where 0 matches any. */
 static enum err
-active_get_for_user(struct apply *a, struct str region, uint64_t version, struct row_active *ret)
+active_get_for_user(struct apply *a, struct scope scope, uint64_t version, struct row_active *ret)
 {
-	enum err e = active_get_own(a, region, ret);
+	enum err e = active_get_own(a, scope, ret);
 
 	if (e != OK || version == 0 || !ret->rollout.known || version == ret->rollout.version)
 		return e;
-	return err_set(a->diag, ERR_CONFLICT,
-	    "region " STR_FMT " is rolling out version %llu, not %llu", STR_ARG(region),
-	    (unsigned long long)ret->rollout.version, (unsigned long long)version);
+	return err_set(a->diag, ERR_CONFLICT, "%s is rolling out version %llu, not %llu",
+	    scope_describe(a->arena, scope), (unsigned long long)ret->rollout.version,
+	    (unsigned long long)version);
 }
 
 /* Refuses a command because the rollout has stopped, or already has the requested phase. */
@@ -438,9 +436,9 @@ apply_pause_rollout(struct apply *a, const struct state_command *c, struct value
 	enum err e;
 
 	args_resume_rollout_read(c->args, &args);
-	e = active_get_for_user(a, args.region, args.version, &active);
+	e = active_get_for_user(a, SCOPE_OF(args), args.version, &active);
 	if (e == OK)
-		e = check_unfinished(a, args.region, current);
+		e = check_unfinished(a, SCOPE_OF(args), current);
 	if (e != OK)
 		return e;
 	if (args.next && args.note.len == 0)
@@ -466,10 +464,10 @@ apply_abort_rollout(struct apply *a, const struct state_command *c, struct value
 	enum err e;
 
 	args_abort_rollout_read(c->args, &args);
-	e = active_get_for_user(a, args.region, args.version, &active);
+	e = active_get_for_user(a, SCOPE_OF(args), args.version, &active);
 	if (e == OK && !state_rollout_is_watching(current) &&
 	    (!current->rolled_back || current->aborted))
-		e = check_unfinished(a, args.region, current);
+		e = check_unfinished(a, SCOPE_OF(args), current);
 	if (e != OK)
 		return e;
 	return current->aborted ? refuse_phase(a, current) :
@@ -486,7 +484,7 @@ apply_record_verdict(struct apply *a, const struct state_command *c, struct valu
 	enum err e;
 
 	args_record_verdict_read(c->args, &args);
-	e = active_get_own(a, args.region, &active);
+	e = active_get_own(a, SCOPE_OF(args), &active);
 	if (e != OK)
 		return e;
 	if (!row_enum_parse(ROW_ENUM_verdict, args.verdict, &verdict) ||
@@ -525,11 +523,11 @@ apply_approve_rollout(struct apply *a, const struct state_command *c, struct val
 	args_approve_rollout_read(c->args, &args);
 	if (args.note.len == 0)
 		return err_set(a->diag, ERR_INVAL, "a reason is required");
-	e = active_get_for_user(a, args.region, args.version, &active);
+	e = active_get_for_user(a, SCOPE_OF(args), args.version, &active);
 	if (e == OK)
-		e = check_unfinished(a, args.region, current);
+		e = check_unfinished(a, SCOPE_OF(args), current);
 	if (e == OK)
-		e = version_get(a, args.region, current->version, &version);
+		e = version_get(a, SCOPE_OF(args), current->version, &version);
 	if (e != OK)
 		return e;
 	ROLLOUT_UPDATE(a, current, .approved_by = value_string(a->principal),
@@ -555,7 +553,7 @@ apply_record_comparison(struct apply *a, const struct state_command *c, struct v
 
 	UNUSED(ret);
 	args_record_comparison_read(c->args, &args);
-	e = active_get_own(a, args.region, &active);
+	e = active_get_own(a, SCOPE_OF(args), &active);
 	if (e != OK)
 		return e;
 	if (!is_current_step(&active.rollout, args.activation, args.step))
@@ -582,7 +580,7 @@ apply_set_region(struct apply *a, const struct state_command *c, struct value *r
 		return err_set(a->diag, ERR_INVAL, "staging: expected on, off or bundle");
 	else if (value_defined(args.rules))
 		return err_set(a->diag, ERR_INVAL, "rollout rules need --staging on");
-	e = active_get_own(a, args.region, &active);
+	e = active_get_own(a, REGION_SCOPE(args.region), &active);
 	if (e == OK)
 		e = stream_ensure(a, args.region);
 	active.staging = VALUE_NIL;

@@ -27,9 +27,9 @@ key_from_object(const struct state_key *parts)
 }
 
 struct store_key
-key_from_version(struct str region, uint64_t version)
+key_from_version(struct scope scope, uint64_t version)
 {
-	struct store_key key = key_from_text(region);
+	struct store_key key = key_from_scope(scope);
 
 	store_key_add_u64(&key, version);
 	return key;

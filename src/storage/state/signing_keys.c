@@ -1,5 +1,5 @@
-/* Commands for bundle signing keys. If a region or "*" has keys, a pushed
- * bundle must be signed by one of them. The leader verifies that before each
+/* Commands for bundle signing keys. If a scope has keys, the bundles within it must
+ * be signed by one of them. The leader verifies that before each
  * activation (controller/bundles/signature.c). */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
@@ -13,17 +13,22 @@ apply_add_signing_key(struct apply *a, const struct state_command *c, struct val
 	enum err e;
 
 	args_add_signing_key_read(c->args, &args);
-	key = key_from_pair(args.region, args.name);
+	key = key_in_scope(SCOPE_OF(args), args.name);
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
-		e = quota_check_insert(a, STORE_KEY, STATE_KEYS_MAX, "keys");
+		e = scope_check_insert(a, STORE_KEY, SCOPE_OF(args),
+		    scope_limits(SCOPE_OF(args))->keys, "signing keys");
+	if (e == OK)
+		e = namespace_ensure(a, SCOPE_OF(args));
 	if (e != OK)
 		return e;
-	row = ROW_WRITE(a->arena, key, .region = value_string(args.region),
+	row = ROW_WRITE(a->arena, key, SCOPE_FIELDS(SCOPE_OF(args)),
 	    .name = value_string(args.name), .alg = value_string(args.alg),
-	    .pem = value_string(args.pem), .user = value_string(a->principal),
-	    .time = value_int(a->time), .note = wire_text(args.note),
-	    .revision = wire_u64(a->arena, a->revision));
+	    .pem = value_string(args.pem),
+	    .exempt = args.exempt.tag == VALUE_ARRAY && args.exempt.len != 0 ? args.exempt :
+									       VALUE_UNDEF,
+	    .user = value_string(a->principal), .time = value_int(a->time),
+	    .note = wire_text(args.note), .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_KEY, &key, row, a->diag);
 	if (e == OK) {
 		a->changed = true;
@@ -40,12 +45,11 @@ apply_delete_signing_key(struct apply *a, const struct state_command *c, struct 
 	enum err e;
 
 	args_delete_signing_key_read(c->args, &args);
-	key = key_from_pair(args.region, args.name);
+	key = key_in_scope(SCOPE_OF(args), args.name);
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, ret, a->diag);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "there is no key " STR_FMT " of region " STR_FMT, STR_ARG(args.name),
-		    STR_ARG(args.region));
+		return err_set(a->diag, ERR_NOTFOUND, "there is no key " STR_FMT " of %s",
+		    STR_ARG(args.name), scope_describe(a->arena, SCOPE_OF(args)));
 	if (e == OK)
 		e = store_delete(a->txn, STORE_KEY, &key, a->diag);
 	a->changed = e == OK;

@@ -12,6 +12,19 @@ state_name_check(struct str name, const char *label, bool star, struct diag *dia
 }
 
 enum err
+state_scope_check(struct scope scope, struct diag *diag)
+{
+	enum err e = state_name_check(scope.region, "region", true, diag);
+
+	if (e != OK || scope.namespace.len == 0)
+		return e;
+	if (str_eq_c(scope.region, "*"))
+		return err_set(diag, ERR_INVAL,
+		    "a namespace belongs to one region: name that region with --region");
+	return state_name_check(scope.namespace, "namespace", false, diag);
+}
+
+enum err
 state_path_check(struct str path, struct diag *diag)
 {
 	struct str rest = path;

@@ -18,8 +18,8 @@
  * Invariants (tests/unit/storage/state):
  * 1. The same entries produce the same state hash on every member.
  * 2. An entry at or below the applied index changes nothing.
- * 3. A decision applies only if neither the object nor its region's activation
- *    has changed since it was computed. It never contradicts an override or an
+ * 3. A decision applies only if neither the object nor an activation in one of its
+ *    scopes has changed since it was computed. It never contradicts an override or an
  *    emergency stop. A rollout's candidate controls only the canary.
  * 4. Storing a bundle version never prunes the active version, the rollback
  *    target or the two newest versions.
@@ -52,7 +52,7 @@ enum {
 	STATE_BUNDLE_MAX = 16 << 20, /* bytes of a packed bundle */
 	STATE_UPLOADS_MAX = 16, /* concurrent uploads */
 	STATE_UPLOAD_S = 3600, /* lifetime of an unfinished upload */
-	STATE_VERSIONS_MAX = 32, /* bundle versions per region */
+	STATE_VERSIONS_MAX = 32, /* bundle versions of a region, and of "*" */
 	STATE_REGIONS_MAX = 64,
 	STATE_TARGETS_MAX = 20000,
 	STATE_CIRCUITS_MAX = 20000,
@@ -79,12 +79,12 @@ enum {
 	STATE_STOPS_MAX = STATE_NAMESPACE_STOPS_MAX + 2 * (STATE_REGIONS_MAX + 1),
 	STATE_LEASE_MS_MAX = 3600 * 1000, /* longest lease */
 	STATE_DATA_MAX = 1 << 20, /* bytes of a document */
-	STATE_DATA_DOCS_MAX = 256, /* documents of all regions */
+	STATE_DATA_DOCS_MAX = 256, /* documents of all regions, without those of namespaces */
 	STATE_DATA_PATH_MAX = 255, /* bytes of a document's path */
 	STATE_DATA_PARTS_MAX = 8, /* segments of a document's path */
 	STATE_DATA_DEPTH_MAX = 32, /* nesting of a document */
 	STATE_GRANTS_MAX = 4096, /* role bindings */
-	STATE_KEYS_MAX = 256, /* signing keys */
+	STATE_KEYS_MAX = 256, /* signing keys, without those of namespaces */
 	STATE_REVOCATIONS_MAX = 2048, /* deny list entries per region, and for "*" */
 	STATE_REVOCATIONS_ALL_MAX = (STATE_REGIONS_MAX + 1) * STATE_REVOCATIONS_MAX,
 	STATE_TOKENS_MAX = 4096, /* join tokens */
@@ -99,6 +99,17 @@ enum {
 	STATE_QUOTA_MAX = 256 << 20, /* bytes of all rows */
 	STATE_BACKUP_MAX = STATE_QUOTA_MAX, /* bytes of a backup */
 	STATE_DEPTH_MAX = 64, /* nesting of arguments and rows */
+};
+
+/* Each namespace has limits of its own, so that it cannot use up those of another scope. */
+enum {
+	STATE_NAMESPACES_MAX = 1024, /* per region, with bundles, documents, keys or a source */
+	STATE_NAMESPACE_BUNDLE_MAX = 128 << 10, /* bytes of a packed bundle */
+	STATE_NAMESPACE_VERSIONS_MAX = 8, /* bundle versions */
+	STATE_NAMESPACE_DATA_MAX = 64 << 10, /* bytes of a document */
+	STATE_NAMESPACE_DOCS_MAX = 16, /* documents */
+	STATE_NAMESPACE_KEYS_MAX = 4, /* signing keys */
+	STATE_NAMESPACE_UPLOADS_MAX = 2, /* concurrent uploads */
 };
 
 enum state_command_kind {
@@ -189,8 +200,8 @@ struct state_command {
 	struct str principal; /* ann or root@1; empty for the system */
 	struct str client; /* empty disables deduplication */
 	uint64_t seq;
-	/* Set on the first chunk of a region's blob, for its quota. They are not encoded. */
-	struct str upload_region;
+	/* Set on the first chunk of a scope's blob, for its quota. They are not encoded. */
+	struct str upload_region, upload_namespace;
 	uint64_t upload_size;
 	/* The principal is subject to RBAC, so the command is refused if its
 	 * share of the audit log is full. */
@@ -371,19 +382,19 @@ MUST_CHECK enum err state_status(struct state_view *view, struct state_status *r
 enum state_table {
 	STATE_TABLE_TARGET, /* by key */
 	STATE_TABLE_CIRCUIT, /* by key */
-	STATE_TABLE_VERSION, /* by "region/version" */
-	STATE_TABLE_ACTIVE, /* by region */
+	STATE_TABLE_VERSION, /* by scope and version: state_get_version() */
+	STATE_TABLE_ACTIVE, /* by scope: state_get_in_scope() */
 	STATE_TABLE_AGENT, /* by "region/id", or by id: ERR_CONFLICT if ambiguous */
-	STATE_TABLE_DATA, /* by "region/path" */
-	STATE_TABLE_DATA_HISTORY, /* by "region/path"; see data_history.h */
+	STATE_TABLE_DATA, /* by scope and path */
+	STATE_TABLE_DATA_HISTORY, /* by scope and path; see data_history.h */
 	STATE_TABLE_OVERRIDE, /* by object key */
 	STATE_TABLE_AUDIT, /* by number */
 	STATE_TABLE_GRANT, /* by "user/region" */
-	STATE_TABLE_KEY, /* by "region/name" */
+	STATE_TABLE_KEY, /* by scope and name */
 	STATE_TABLE_TOKEN, /* by the key of its agent */
 	STATE_TABLE_REVOCATION, /* by subject */
 	STATE_TABLE_REGION, /* by region; active rows with only `staging`: rules, or false */
-	STATE_TABLE_PULL, /* by region; rows are read as documents */
+	STATE_TABLE_PULL, /* by scope; rows are read as documents */
 	STATE_TABLE_FORECAST, /* by target key */
 	STATE_TABLE_RECEIVER, /* by "region/name"; see receivers.h */
 	STATE_TABLE_STOP, /* by the key of the stop; rows are overrides */
@@ -428,7 +439,7 @@ struct state_list_query {
 	bool with_namespaces;
 	struct str after; /* start after this key; empty = from the start */
 	struct str cursor; /* `next` of the previous page; overrides `after` */
-	size_t limit; /* 0 = STATE_LIST_MAX */
+	size_t limit; /* 0 = STATE_LIST_MAX; without `bytes`, all rows that belong to scopes */
 	size_t bytes; /* soft size limit; 0 = none */
 	bool newest_first;
 };
@@ -436,7 +447,8 @@ struct state_list_query {
 MUST_CHECK enum err state_list_page(struct state_view *view, enum state_table table,
     const struct state_list_query *query, struct arena *arena, struct state_page *ret,
     struct diag *diag);
-/* Lists like state_list_page(), but returns only the rows. `query` may be NULL. */
+/* Lists like state_list_page(), but returns only the rows. A NULL `query` selects all rows,
+ * including those of namespaces. */
 MUST_CHECK enum err state_list(struct state_view *view, enum state_table table,
     const struct state_list_query *query, struct arena *arena, struct value *ret,
     struct diag *diag);
@@ -529,8 +541,8 @@ void state_view_restrict(struct state_view *view, const struct state_access *acc
 void state_view_ignore_stops(struct state_view *view);
 
 /* Gets the version that a rollback of `active` may activate: `wanted` if it is on the rollback
- * stack, or the top of the stack if `wanted` is 0. The version is not `known` if the region would
- * return to having no bundle of its own. Returns ERR_NOTFOUND if there is no such version, and
+ * stack, or the top of the stack if `wanted` is 0. The version is not `known` if the scope would
+ * return to having no bundle. Returns ERR_NOTFOUND if there is no such version, and
  * ERR_REFUSED for any other. */
 MUST_CHECK enum err state_rollback_version(struct state_view *view, const struct row_active *active,
     uint64_t wanted, struct arena *arena, struct row_version *ret, struct diag *diag);
@@ -585,8 +597,8 @@ struct state_feed {
 	uint64_t revision; /* the subscriber's revision after the last page */
 	bool snapshot; /* the pages form a full snapshot */
 	struct value cursor; /* cursor of the next page; undefined on the last */
-	/* Array of {kind, key, value}. The kind is "bundle" (keyed by region),
-	 * "data" (keyed by path, with value {sha256, size}), "stop", "target" or
+	/* Array of {kind, key, value}. The kind is "bundle" (keyed by scope),
+	 * "data" (keyed by "SCOPE:PATH", with value {sha256, size}), "stop", "target" or
 	 * "circuit". A null value means deleted. Controller-only fields are
 	 * omitted. A later event for an object supersedes an earlier one. */
 	struct value changes;

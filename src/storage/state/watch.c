@@ -76,8 +76,8 @@ check_streams(struct state_view *view, const struct state_change_query *q, struc
 
 /* Gets an object's current row, or null if it was deleted. */
 static enum err
-current_value(struct state_view *view, const struct feed_row *feed_row,
-    const struct row_change_event *event, struct arena *arena, struct value *ret, struct diag *diag)
+current_value(struct state_view *view, const struct row_change_event *event, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
 	struct state_key parts;
 	struct store_key key;
@@ -85,9 +85,10 @@ current_value(struct state_view *view, const struct feed_row *feed_row,
 
 	*ret = VALUE_NIL;
 	if (str_eq_c(event->kind, "data"))
-		return data_public(view->txn, feed_row->region, event->key, arena, ret, diag);
+		return data_public(view->txn, event->key, arena, ret, diag);
 	if (str_eq_c(event->kind, "bundle")) {
-		e = active_get(view->txn, feed_row->region, arena, ret, diag);
+		key = key_from_feed(event->key);
+		e = row_get(view->txn, STORE_ACTIVE, &key, arena, ret, diag);
 	} else if (str_eq_c(event->kind, "stop")) {
 		e = stop_get(view->txn, event->key, arena, ret, diag);
 	} else {
@@ -148,9 +149,11 @@ is_visible(const struct state_view *view, const struct row_change_event *event, 
 {
 	if (str_eq_c(event->kind, "stop"))
 		return state_access_overlaps(view->access, event->key);
-	return state_access_can_read(view->access,
-	    str_eq_c(event->kind, "target") || str_eq_c(event->kind, "circuit") ? event->key :
-										  region);
+	if (str_eq_c(event->kind, "target") || str_eq_c(event->kind, "circuit"))
+		return state_access_can_read(view->access, event->key);
+	/* The bundle and the documents of "*" are visible with a role for the stream's region. */
+	return state_access_role(view->access, region, feed_key_scope(event->key).namespace) !=
+	    STATE_NO_ROLE;
 }
 
 static enum err
@@ -168,7 +171,7 @@ changes_add(struct state_view *view, const struct feed_row *feed_row, struct are
 		row_change_event_read(list.items[i], &event);
 		if (!is_visible(view, &event, feed_row->region))
 			continue;
-		e = current_value(view, feed_row, &event, arena, &current, diag);
+		e = current_value(view, &event, arena, &current, diag);
 		if (e != OK)
 			return e;
 		row_object_ref_read(current, &row);
