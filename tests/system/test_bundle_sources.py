@@ -60,7 +60,7 @@ def url(fleet, region):
 
 
 def poll_count(fleet, region, result):
-    return fleet.any().metric(f'regent_bundle_pulls_total{{region="{region}",result="{result}"}}')
+    return fleet.any().metric(f'regent_bundle_pulls_total{{scope="{region}",result="{result}"}}')
 
 
 def source_status(fleet, region):

@@ -91,7 +91,7 @@ class Region:
 
     def wait_held(self, n):
         self.fleet.any().wait_metric(
-            f'regent_changes_held{{region="{self.owner}"}}', lambda value: value == n
+            f'regent_changes_held{{scope="{self.owner}"}}', lambda value: value == n
         )
 
 

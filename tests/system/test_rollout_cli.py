@@ -75,7 +75,7 @@ class Region:
 
     def wait_alert(self, reason, title, firing=True):
         self.controller.wait_metric(
-            f'regent_rollout_needs_attention{{region="{self.name}",reason="{reason}"}}',
+            f'regent_rollout_needs_attention{{scope="{self.name}",reason="{reason}"}}',
             lambda value: value == firing,
         )
         wait_until(

@@ -170,14 +170,14 @@ tests:
   # Rollout alerts last through a leader change, and resolve after an abort.
   - interval: 1m
     input_series:
-      - {series: 'regent_rollout_needs_attention{region="eu",reason="failed"}', values: "1x3 stale 1 stale"}
-      - {series: 'regent_rollout_needs_attention{region="us",reason="inconclusive"}', values: "1x3 stale 1 stale"}
-      - {series: 'regent_rollout_needs_attention{region="ap",reason="rolled_back"}', values: "1x3 stale 1 stale"}
+      - {series: 'regent_rollout_needs_attention{scope="eu",reason="failed"}', values: "1x3 stale 1 stale"}
+      - {series: 'regent_rollout_needs_attention{scope="us",reason="inconclusive"}', values: "1x3 stale 1 stale"}
+      - {series: 'regent_rollout_needs_attention{scope="ap",reason="rolled_back"}', values: "1x3 stale 1 stale"}
     alert_rule_test:
       - eval_time: 4m
         alertname: RegentRolloutFailed
         exp_alerts:
-          - exp_labels: {severity: warning, type: rollout_stopped, region: eu}
+          - exp_labels: {severity: warning, type: rollout_stopped, scope: eu}
             exp_annotations:
               summary: "A policy rollout in eu failed and was stopped."
               description: "The new version is not the active one. Run regent rollout status. Push a corrected version, or approve or abort this one."
@@ -186,7 +186,7 @@ tests:
       - eval_time: 4m
         alertname: RegentRolloutInconclusive
         exp_alerts:
-          - exp_labels: {severity: warning, type: rollout_stopped, region: us}
+          - exp_labels: {severity: warning, type: rollout_stopped, scope: us}
             exp_annotations:
               summary: "A policy rollout in us lacks evidence and needs a decision."
               description: "The new version is not the active one. Run regent rollout status, then regent rollout approve or abort."
@@ -195,7 +195,7 @@ tests:
       - eval_time: 4m
         alertname: RegentRolloutRolledBack
         exp_alerts:
-          - exp_labels: {severity: warning, type: rollout_stopped, region: ap}
+          - exp_labels: {severity: warning, type: rollout_stopped, scope: ap}
             exp_annotations:
               summary: "A promoted policy in ap caused a regression and was rolled back."
               description: "The new version is not the active one. Run regent rollout status, and check the affected services."

@@ -667,12 +667,12 @@ count_held_changes(const struct source_poller *poller, struct arena *arena)
 	state_view_close(view);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_document row;
-		const char *region;
+		const char *scope;
 
 		row_document_read(rows.items[i], &row);
-		region = arena_strndup(arena, row.region.p, row.region.len);
-		metric_set(metrics, METRIC_CHANGES_HELD, region, NULL,
-		    metric_value(metrics, METRIC_CHANGES_HELD, region, NULL) + 1);
+		scope = scope_text(arena, SCOPE_OF(row));
+		metric_set(metrics, METRIC_CHANGES_HELD, scope, NULL,
+		    metric_value(metrics, METRIC_CHANGES_HELD, scope, NULL) + 1);
 	}
 }
 

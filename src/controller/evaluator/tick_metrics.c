@@ -207,7 +207,7 @@ tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const cha
 		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
 	}
 	it->last_tick[kind] = tick;
-	metric_set(gauges->metrics, METRIC_BUNDLE_VERSION, region, NULL, (double)version);
+	UNUSED(version);
 	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
 	    (double)spent_ns / (double)NS_PER_S);
 }
@@ -215,14 +215,19 @@ tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const cha
 void
 tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct value rows)
 {
+	metric_clear(gauges->metrics, METRIC_BUNDLE_VERSION);
 	metric_clear(gauges->metrics, METRIC_ROLLOUT_ATTENTION);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_active active;
+		const char *scope;
 
 		row_active_read(rows.items[i], &active);
+		scope = scope_text(arena, SCOPE_OF(active));
+		if (active.version != 0)
+			metric_set(gauges->metrics, METRIC_BUNDLE_VERSION, scope, NULL,
+			    (double)active.version);
 		if (rollout_needs_attention(&active.rollout))
-			metric_set(gauges->metrics, METRIC_ROLLOUT_ATTENTION,
-			    arena_strndup(arena, active.region.p, active.region.len),
+			metric_set(gauges->metrics, METRIC_ROLLOUT_ATTENTION, scope,
 			    rollout_state_name(rollout_state_get(&active.rollout)), 1);
 	}
 }
@@ -269,7 +274,6 @@ regions_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick)
 			it->last_tick[kind] = 0;
 		if (it->last_tick[0] != 0 || it->last_tick[1] != 0)
 			continue;
-		metric_remove_by_label(gauges->metrics, METRIC_BUNDLE_VERSION, it->name);
 		metric_remove_by_label(gauges->metrics, METRIC_EVAL_TIME, it->name);
 		IGNORE_RESULT(map_delete(&gauges->regions, entry->key));
 		mem_free(it->name);
@@ -296,5 +300,6 @@ tick_metrics_clear(struct tick_metrics *gauges)
 {
 	tick_metrics_sweep(gauges, ROW_TARGET, 0);
 	tick_metrics_sweep(gauges, ROW_CIRCUIT, 0);
+	metric_clear(gauges->metrics, METRIC_BUNDLE_VERSION);
 	metric_clear(gauges->metrics, METRIC_ROLLOUT_ATTENTION);
 }

@@ -422,7 +422,7 @@ def test_bundle_arrives_from_a_private_bucket(net, upload, tmp_path):
     assert tenant(net, "bundle", "source", "set", url, "--interval", "5s").code == OK
     # The second poll also signs If-None-Match.
     wait_until(
-        lambda: (net.fleet.any().metric('regent_bundle_pulls_total{region="eu",result="ok"}') or 0)
+        lambda: (net.fleet.any().metric('regent_bundle_pulls_total{scope="eu",result="ok"}') or 0)
         >= 2,
         60,
         lambda: tenant(net, "bundle", "source", "list").out,

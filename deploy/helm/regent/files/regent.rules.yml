@@ -98,24 +98,24 @@ groups:
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/actuator_missing"
       # Only the leader exports this metric. The range bridges a leader change.
       - alert: RegentRolloutFailed
-        expr: max by (region) (max_over_time(regent_rollout_needs_attention{reason="failed"}[2m])) == 1
+        expr: max by (scope) (max_over_time(regent_rollout_needs_attention{reason="failed"}[2m])) == 1
         labels: {severity: warning, type: rollout_stopped}
         annotations:
-          summary: "A policy rollout in {{ $labels.region }} failed and was stopped."
+          summary: "A policy rollout in {{ $labels.scope }} failed and was stopped."
           description: "The new version is not the active one. Run regent rollout status. Push a corrected version, or approve or abort this one."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/rollout_stopped"
       - alert: RegentRolloutInconclusive
-        expr: max by (region) (max_over_time(regent_rollout_needs_attention{reason="inconclusive"}[2m])) == 1
+        expr: max by (scope) (max_over_time(regent_rollout_needs_attention{reason="inconclusive"}[2m])) == 1
         labels: {severity: warning, type: rollout_stopped}
         annotations:
-          summary: "A policy rollout in {{ $labels.region }} lacks evidence and needs a decision."
+          summary: "A policy rollout in {{ $labels.scope }} lacks evidence and needs a decision."
           description: "The new version is not the active one. Run regent rollout status, then regent rollout approve or abort."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/rollout_stopped"
       - alert: RegentRolloutRolledBack
-        expr: max by (region) (max_over_time(regent_rollout_needs_attention{reason="rolled_back"}[2m])) == 1
+        expr: max by (scope) (max_over_time(regent_rollout_needs_attention{reason="rolled_back"}[2m])) == 1
         labels: {severity: warning, type: rollout_stopped}
         annotations:
-          summary: "A promoted policy in {{ $labels.region }} caused a regression and was rolled back."
+          summary: "A promoted policy in {{ $labels.scope }} caused a regression and was rolled back."
           description: "The new version is not the active one. Run regent rollout status, and check the affected services."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/rollout_stopped"
       - alert: RegentTargetScaleOutLimited
