@@ -1,6 +1,14 @@
 /* Derives the user-visible state of a rollout from its row. */
 #include "api/rollout_state.h"
 
+#include "api/wire/wire.h"
+
+struct str
+rollout_paused_by(const struct row_rollout *rollout)
+{
+	return wire_str_or(rollout->raw, "paused_by", STR(""));
+}
+
 enum rollout_state
 rollout_state_get(const struct row_rollout *rollout)
 {
@@ -18,7 +26,7 @@ rollout_state_get(const struct row_rollout *rollout)
 	case ROW_IN_PROGRESS:
 		break;
 	}
-	return ROLLOUT_STATE_RUNNING;
+	return rollout_paused_by(rollout).len != 0 ? ROLLOUT_STATE_PAUSED : ROLLOUT_STATE_RUNNING;
 }
 
 const char *

@@ -14,6 +14,10 @@ enum rollout_state {
 	ROLLOUT_STATE_ABORTED,
 };
 
+/* Returns the outer scope whose rollout pauses this one or its watch, or an empty string. Only a
+ * row from state_rollout_for_reader() has it. The text is borrowed from the row. */
+struct str rollout_paused_by(const struct row_rollout *rollout);
+
 /* Returns the state. A rollout that had failed before a user aborted it stays failed. */
 enum rollout_state rollout_state_get(const struct row_rollout *rollout);
 

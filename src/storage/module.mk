@@ -116,6 +116,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/revocations.c \
 	src/storage/state/roles.c \
 	src/storage/state/rollout.c \
+	src/storage/state/rollout.h \
 	src/storage/state/row.c \
 	src/storage/state/decision_args.def \
 	src/storage/state/scopes.c \

@@ -103,7 +103,9 @@ const struct command command_cluster_region_set = {
 	.summary = "Set how a region stages new bundles",
 	.about =
 	    "Each call replaces the whole setting, and applies to later rollouts. A push cannot go "
-	    "below a duration that is set here. A duration of 0s skips the step.",
+	    "below a duration that is set here. A duration of 0s skips the step. Staging that a "
+	    "region requires also binds its namespaces. With '*' as REGION it binds all regions, "
+	    "even those whose own setting is off.",
 	.options = set_table,
 	.defaults = &set_defaults,
 	.options_size = sizeof(struct set_options),

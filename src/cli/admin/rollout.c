@@ -1,13 +1,14 @@
 /* regent rollout: start, inspect and control progressive rollouts (replay,
  * shadow, canary) of a bundle version. */
 #include "cli/admin/confirm.h"
+#include "cli/admin/scope_options.h"
 #include "cli/rollout/summary.h"
 #include "cli/rollout/wait.h"
 #include "cli/core/unknown_value.h"
 
 struct rollout_options {
 	struct client_options client;
-	const char *region, *note;
+	const char *region, *space, *note;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	uint64_t version; /* 0 if unset */
 	bool force;
@@ -20,7 +21,7 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX };
 /* clang-format off */
 #define OPTIONS_WRITE \
 	CLIENT_OPTIONS, \
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region", NULL }, \
+	SCOPE_OPTIONS(struct rollout_options, "Select this region, or * for the bundle of all"), \
 	OPTION_IF_REVISION(AT(if_revision))
 #define OPTION_NOTE(help) { "note", 0, OPTION_TEXT, AT(note), "TEXT", help, NULL }
 /* clang-format on */
@@ -45,8 +46,8 @@ static const struct option resume_table[] = { OPTIONS_CONTROL, OPTION_VERSION, O
 	    "Advance to the next step regardless of the analysis (requires --note)", NULL },
 	{ 0 } };
 static const struct option status_table[] = { CLIENT_OPTIONS,
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
-	    "Limit to this region (default: all regions)", NULL },
+	SCOPE_OPTIONS(struct rollout_options,
+	    "Limit to this region and its namespaces (default: all that you may see)"),
 	OPTION_WAIT, CLIENT_OPTION_STALE, { 0 } };
 
 static struct value
@@ -56,7 +57,7 @@ request_args(const struct call *call, uint64_t version)
 	struct arena *arena = call->arena;
 
 	return OBJECT(arena, { "region", wire_text_c(options->region) },
-	    { "note", wire_text_c(options->note) },
+	    { "namespace", wire_text_c(options->space) }, { "note", wire_text_c(options->note) },
 	    { "next", options->force ? value_bool(true) : VALUE_UNDEF },
 	    { "version", version == 0 ? VALUE_UNDEF : wire_u64(arena, version) },
 	    { "if_revision",
@@ -71,8 +72,8 @@ run_start(const struct call *call)
 	const char *text = call->args[0];
 	uint64_t version = client_parse_version(text);
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
+	if (scope_options_require(call->command, options->region, options->space) != EXIT_OK)
+		return EXIT_USAGE;
 	if (*text == '0' || version == 0 || version > INT32_MAX)
 		return command_usage(call->command, "invalid version %s; see regent bundle list",
 		    text);
@@ -88,8 +89,8 @@ run_control(const struct call *call)
 	struct value result;
 	enum exit_code code;
 
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
+	if (scope_options_require(call->command, options->region, options->space) != EXIT_OK)
+		return EXIT_USAGE;
 	if (options->force && options->note == NULL)
 		return command_usage(call->command, "--force requires --note");
 	code = client_call(&options->client, call->arena, call->command->name,
@@ -128,7 +129,7 @@ print_status(const struct client_options *client, struct arena *arena, struct va
 		buf_add_c(&out, i == 0 ? "" : "\n");
 		if (unknown_values_write(&row_rollout_table, rows.items[i], NULL)) {
 			items[i] = rows.items[i];
-			buf_printf(&out, STR_FMT ": ", STR_ARG(view.region));
+			buf_printf(&out, SCOPE_FMT ": ", SCOPE_ARG(view.scope));
 			unknown_values_write(&row_rollout_table, rows.items[i], &out);
 			continue;
 		}
@@ -144,6 +145,30 @@ print_status(const struct client_options *client, struct arena *arena, struct va
 	buf_fini(&out);
 }
 
+/* Waits for the rollout of the scope that the flags select, or else for the only one. */
+static enum exit_code
+wait_for_listed(const struct call *call, struct value rows)
+{
+	const struct rollout_options *options = call->options;
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct rollout_view view;
+
+		rollout_view_read(rows.items[i], &view);
+		if (options->region == NULL ?
+			rows.len == 1 :
+			scope_eq(view.scope, scope_from_options(options->region, options->space)))
+			return rollout_wait(&options->client, call->arena, rows.items[i]);
+	}
+	if (rows.len == 0)
+		return client_error(EXIT_NOTFOUND,
+		    "there is no rollout to wait for; see `regent bundle list`");
+	return command_usage(call->command,
+	    options->region == NULL ?
+		"several scopes have rollouts, so --wait requires --region" :
+		"only namespaces of this region have rollouts, so --wait requires --namespace");
+}
+
 static enum exit_code
 run_status(const struct call *call)
 {
@@ -152,23 +177,18 @@ run_status(const struct call *call)
 	struct value rows;
 	enum exit_code code;
 
+	if (scope_options_check(call->command, options->region, options->space) != EXIT_OK)
+		return EXIT_USAGE;
 	if (wait && options->client.stale)
 		return command_usage(call->command, "--wait cannot be combined with --stale");
 	code = client_call(&options->client, call->arena, "rollout list", request_args(call, 0),
 	    STR(""), &rows);
 	if (code != EXIT_OK)
 		return code;
-	if (!wait) {
-		print_status(&options->client, call->arena, rows);
-		return EXIT_OK;
-	}
-	if (rows.len == 0)
-		return client_error(EXIT_NOTFOUND,
-		    "there is no rollout to wait for; see `regent bundle list`");
-	if (rows.len > 1)
-		return command_usage(call->command,
-		    "several regions have rollouts, so --wait requires --region");
-	return rollout_wait(&options->client, call->arena, rows.items[0]);
+	if (wait)
+		return wait_for_listed(call, rows);
+	print_status(&options->client, call->arena, rows);
+	return EXIT_OK;
 }
 
 /* -- Command definitions -------------------------------------------------- */
@@ -191,7 +211,7 @@ ROLLOUT(start, "VERSION", 1, "Roll out a bundle version progressively",
     "A rollout has three steps. In replay, the leader backtests the version against the last 24 "
     "hours. In shadow, it evaluates the version alongside the active one without acting on the "
     "results. In canary, the version controls a subset of the objects. It is then activated for "
-    "the whole region. The rollout advances automatically, and stops and reverts to the active "
+    "its whole scope. The rollout advances automatically, and stops and reverts to the active "
     "version if its decisions differ too much or the canary's outcomes get worse. See regent help "
     "rollout for the settings. " CONFIRM_ABOUT,
     start_table, run_start);

@@ -9,18 +9,19 @@
 
 enum { LISTED_KEYS_MAX = 10 }; /* in text; JSON has all of them */
 
-#define REGION_STATUS(FIELD) \
+#define SCOPE_STATUS(FIELD) \
 	FIELD(region, STR, REQUIRED, "region name") \
-	FIELD(active, U64, REQUIRED, "the region's active version")
-WIRE_STRUCT(region_status, REGION_STATUS)
+	FIELD(namespace, STR, OPTIONAL, "namespace; absent for the whole region") \
+	FIELD(active, U64, REQUIRED, "the scope's active version; 0 = none")
+WIRE_STRUCT(scope_status, SCOPE_STATUS)
 
 void
 rollout_view_read(struct value row, struct rollout_view *ret)
 {
-	struct region_status status;
+	struct scope_status status;
 
-	region_status_read(row, &status);
-	*ret = (struct rollout_view){ .region = status.region, .active = status.active };
+	scope_status_read(row, &status);
+	*ret = (struct rollout_view){ .scope = SCOPE_OF(status), .active = status.active };
 	row_rollout_read(row, &ret->row);
 	ret->state = rollout_state_get(&ret->row);
 	if (ret->row.completed_steps.tag == VALUE_ARRAY)
@@ -89,11 +90,16 @@ add_progress(const struct row_rollout *r, struct buf *out)
 	uint64_t length_s = r->step == ROW_STEP_SHADOW ? r->rules.shadow_s :
 	    r->step == ROW_STEP_CANARY		       ? r->rules.canary_s :
 							 r->rules.watch_s;
+	struct str outer = rollout_paused_by(r);
 
 	if (r->step == ROW_STEP_REPLAY)
 		buf_add_c(out, "recorded history");
 	else
 		buf_printf(out, "%" PRIu64 " of %" PRIu64 " s", r->comparison.seconds, length_s);
+	if (outer.len != 0) {
+		buf_printf(out, "; waiting for the rollout in " STR_FMT, STR_ARG(outer));
+		return;
+	}
 	add_part("; missing evidence: ", get_text(r->comparison.waiting_for), out);
 	add_part("; ", get_text(r->comparison.summary), out);
 }
@@ -105,7 +111,8 @@ rollout_write_current_step(const struct rollout_view *view, struct buf *out)
 	enum rollout_state state = view->state;
 
 	if (state == ROLLOUT_STATE_PROMOTED && r->watch_until != 0)
-		state = ROLLOUT_STATE_RUNNING;
+		state = rollout_paused_by(r).len != 0 ? ROLLOUT_STATE_PAUSED :
+							ROLLOUT_STATE_RUNNING;
 	if (state == ROLLOUT_STATE_FAILED || state == ROLLOUT_STATE_ROLLED_BACK)
 		add_step_head(r->step, "FAILED", out);
 	else
@@ -124,8 +131,21 @@ void
 rollout_write_hint(const struct rollout_view *view, const char *purpose, const char *command,
     const char *flags, struct buf *out)
 {
-	buf_printf(out, "  %-29s regent %s --region " STR_FMT "%s\n", purpose, command,
-	    STR_ARG(view->region), flags);
+	struct arena *arena = arena_new();
+
+	buf_printf(out, "  %-29s regent %s %s%s\n", purpose, command,
+	    scope_flags(arena, view->scope), flags);
+	arena_free(arena);
+}
+
+/* Appends the sentence that says what decides instead of the candidate. */
+static void
+add_active_version(const struct rollout_view *view, struct buf *out)
+{
+	if (view->active == 0)
+		buf_printf(out, " No bundle is active in " SCOPE_FMT ".", SCOPE_ARG(view->scope));
+	else
+		buf_printf(out, " Version %" PRIu64 " stays active.", view->active);
 }
 
 static void
@@ -149,15 +169,16 @@ conclude_stopped(const struct rollout_view *view, struct buf *out)
 	const struct row_rollout *r = &view->row;
 	struct buf flags = { 0 };
 
-	if (r->step >= ROW_STEP_CANARY)
+	if (r->step >= ROW_STEP_CANARY && view->active != 0) {
 		buf_printf(out, "Rolled back to version %" PRIu64 ".", view->active);
-	else
-		buf_printf(out,
-		    "Version %" PRIu64 " never took effect. Version %" PRIu64 " stays active.",
-		    r->version, view->active);
+	} else {
+		buf_printf(out, "Version %" PRIu64 " %s.", r->version,
+		    r->step >= ROW_STEP_CANARY ? "was rolled back" : "never took effect");
+		add_active_version(view, out);
+	}
 	add_restored(r->restored, out);
 	buf_add_byte(out, '\n');
-	/* Without the durations, a region that has no staging would activate it at once. */
+	/* Without the durations, a scope that has no staging would activate it at once. */
 	buf_printf(&flags, " --shadow %" PRIu64 "s --canary %" PRIu64 "s --wait", r->rules.shadow_s,
 	    r->rules.canary_s);
 	rollout_write_hint(view, "Push a corrected version:", "bundle push DIR", buf_cstr(&flags),
@@ -172,28 +193,48 @@ conclude_stopped(const struct rollout_view *view, struct buf *out)
 	rollout_write_hint(view, "Dismiss the alert:", "rollout abort", "", out);
 }
 
+static void
+conclude_promoted(const struct rollout_view *view, struct buf *out)
+{
+	const struct row_rollout *r = &view->row;
+
+	buf_printf(out, "Promoted: version %" PRIu64 " is active in " SCOPE_FMT ".", r->version,
+	    SCOPE_ARG(view->scope));
+	if (r->watch_until != 0 && rollout_paused_by(r).len == 0) {
+		/* A pause postpones the end of the watch. */
+		uint64_t left_s = r->rules.watch_s - MIN(r->comparison.seconds, r->rules.watch_s);
+		int64_t end_ns = clock_wall_ns() + (int64_t)MIN(left_s, INT32_MAX) * NS_PER_S;
+
+		buf_add_c(out, " A regression rolls it back until ");
+		show_time(value_int(MAX(r->watch_until, end_ns)), out);
+		buf_add_byte(out, '.');
+	}
+	buf_add_byte(out, '\n');
+	rollout_write_hint(view, "Undo:", "bundle rollback", "", out);
+}
+
 void
 rollout_write_conclusion(const struct rollout_view *view, struct buf *out)
 {
 	const struct row_rollout *r = &view->row;
+	struct str outer = rollout_paused_by(r);
 
+	if (outer.len != 0 && r->phase != ROW_WAITING)
+		buf_printf(out,
+		    "The rollout in " STR_FMT
+		    " comes first. When it ends, this %s resumes by itself.\n",
+		    STR_ARG(outer), r->step == ROW_STEP_ALL ? "watch" : "one");
 	switch (view->state) {
 	case ROLLOUT_STATE_RUNNING:
-		rollout_write_hint(view, "Wait for the verdict:", "rollout status", " --wait", out);
-		break;
 	case ROLLOUT_STATE_PAUSED:
-		rollout_write_hint(view, "Continue:", "rollout resume", "", out);
+		if (r->phase == ROW_WAITING)
+			rollout_write_hint(view, "Continue:", "rollout resume", "", out);
+		else
+			rollout_write_hint(view, "Wait for the verdict:", "rollout status",
+			    " --wait", out);
 		break;
 	case ROLLOUT_STATE_PROMOTED:
-		buf_printf(out, "Promoted: version %" PRIu64 " is active in " STR_FMT ".",
-		    r->version, STR_ARG(view->region));
-		if (r->watch_until != 0) {
-			buf_add_c(out, " A regression rolls it back until ");
-			show_time(value_int(r->watch_until), out);
-			buf_add_byte(out, '.');
-		}
-		buf_add_byte(out, '\n');
-		rollout_write_hint(view, "Undo:", "bundle rollback", "", out);
+		conclude_promoted(view, out);
 		break;
 	case ROLLOUT_STATE_INCONCLUSIVE:
 		if (r->step == ROW_STEP_ALL) {
@@ -201,11 +242,12 @@ rollout_write_conclusion(const struct rollout_view *view, struct buf *out)
 			    out);
 			break;
 		}
-		buf_printf(out,
-		    "Version %" PRIu64 " waits for your decision%s. Version %" PRIu64
-		    " stays active.\n",
-		    r->version, r->step == ROW_STEP_CANARY ? ", and still controls the canary" : "",
-		    view->active);
+		buf_printf(out, "Version %" PRIu64 " waits for your decision%s.", r->version,
+		    r->step == ROW_STEP_CANARY && outer.len == 0 ?
+			", and still controls the canary" :
+			"");
+		add_active_version(view, out);
+		buf_add_byte(out, '\n');
 		rollout_write_hint(view, "Go on without the evidence:", "rollout approve",
 		    " --note TEXT", out);
 		rollout_write_hint(view, "End the rollout:", "rollout abort", "", out);
@@ -225,7 +267,7 @@ add_header(const struct rollout_view *view, struct buf *out)
 {
 	const struct row_rollout *r = &view->row;
 
-	buf_printf(out, STR_FMT ": version %" PRIu64 ": ", STR_ARG(view->region), r->version);
+	buf_printf(out, SCOPE_FMT ": version %" PRIu64 ": ", SCOPE_ARG(view->scope), r->version);
 	if (r->step != ROW_STEP_ALL)
 		buf_printf(out, "%s at %s", rollout_state_name(view->state),
 		    row_enum_name(ROW_ENUM_step, (int)r->step));
@@ -235,7 +277,9 @@ add_header(const struct rollout_view *view, struct buf *out)
 	show_time(value_int(r->phase == ROW_WAITING || r->phase == ROW_STOPPED ? r->phase_changed :
 										 r->since),
 	    out);
-	if (r->phase != ROW_DONE)
+	if (view->active == 0)
+		buf_add_c(out, "; no version is active");
+	else if (r->phase != ROW_DONE)
 		buf_printf(out, "; version %" PRIu64 " is active", view->active);
 	buf_add_c(out, "\nStarted ");
 	show_time(value_int(r->time), out);

@@ -2,13 +2,14 @@
 #pragma once
 
 #include "api/rollout_state.h"
+#include "base/scope.h"
 
 /* One row of the response to `rollout list`. */
 struct rollout_view {
 	struct row_rollout row;
 	enum rollout_state state;
-	struct str region;
-	uint64_t active; /* the region's active version */
+	struct scope scope;
+	uint64_t active; /* the scope's active version; 0 = none */
 	uint32_t n_completed; /* completed steps */
 };
 
@@ -21,7 +22,7 @@ void rollout_write_completed_step(const struct rollout_view *view, uint32_t inde
 /* Appends the progress or verdict of the current step as one line. */
 void rollout_write_current_step(const struct rollout_view *view, struct buf *out);
 
-/* Appends a line that suggests `regent COMMAND --region REGION`, followed by `flags`. */
+/* Appends a line that suggests `regent COMMAND` with the flags of the scope, and `flags`. */
 void rollout_write_hint(const struct rollout_view *view, const char *purpose, const char *command,
     const char *flags, struct buf *out);
 

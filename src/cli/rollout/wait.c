@@ -8,6 +8,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "cli/admin/scope_options.h"
 #include "cli/rollout/summary.h"
 #include "cli/core/unknown_value.h"
 
@@ -85,10 +86,11 @@ print_progress(struct waiter *w, const struct rollout_view *view)
 static void
 finish(struct waiter *w, enum exit_code code, const char *state, const char *next_command)
 {
-	buf_printf(&w->out, "  regent %s --region " STR_FMT "\n", next_command,
-	    STR_ARG(str_eq_c(w->started.region, "*") ? STR("'*'") : w->started.region));
+	buf_printf(&w->out, "  regent %s %s\n", next_command,
+	    scope_flags(w->arena, SCOPE_OF(w->started)));
 	w->code = code;
 	w->result = OBJECT(w->arena, { "region", value_string(w->started.region) },
+	    { "namespace", wire_text(w->started.namespace) },
 	    { "version", wire_u64(w->arena, w->started.version) },
 	    { "state", value_string_c(state) });
 }
@@ -152,8 +154,7 @@ on_replaced(struct waiter *w, uint64_t active, uint64_t successor)
 static enum exit_code
 poll_once(struct waiter *w, struct arena *arena)
 {
-	struct value response = VALUE_UNDEF,
-		     args = OBJECT(arena, { "region", value_string(w->started.region) });
+	struct value response = VALUE_UNDEF, args = scope_args(arena, SCOPE_OF(w->started));
 	enum exit_code code = client_call(&w->client, arena, "rollout list", args, STR(""),
 	    &response);
 	struct row_version active = { 0 };
@@ -161,8 +162,10 @@ poll_once(struct waiter *w, struct arena *arena)
 
 	if (code != EXIT_OK)
 		return code;
-	if (response.tag == VALUE_ARRAY && response.len != 0) {
-		rollout_view_read(response.items[0], &view);
+	for (uint32_t i = 0; response.tag == VALUE_ARRAY && i < response.len; i++) {
+		rollout_view_read(response.items[i], &view);
+		if (!scope_eq(view.scope, SCOPE_OF(w->started)))
+			continue; /* A region's list includes its namespaces. */
 		if (view.row.version == w->started.version)
 			on_rollout(w, &view);
 		else
@@ -174,8 +177,6 @@ poll_once(struct waiter *w, struct arena *arena)
 		return code;
 	if (code == EXIT_OK)
 		row_version_read(response, &active);
-	if (!str_eq(active.region, w->started.region)) /* The region's bundles were deleted. */
-		active.version = 0;
 	on_replaced(w, active.version, active.version);
 	return EXIT_OK;
 }
@@ -229,9 +230,9 @@ rollout_wait(const struct client_options *options, struct arena *arena, struct v
 		poll_until_done(&w);
 	} else {
 		buf_printf(&w.out,
-		    "Version %" PRIu64 " is active in " STR_FMT
+		    "Version %" PRIu64 " is active in " SCOPE_FMT
 		    ", with no rollout steps to wait for.\n",
-		    w.started.version, STR_ARG(w.started.region));
+		    w.started.version, SCOPE_ARG(SCOPE_OF(w.started)));
 		finish(&w, EXIT_OK, "activated", "bundle list");
 	}
 	flush(&w);

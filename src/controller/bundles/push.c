@@ -38,8 +38,6 @@ struct push {
 	struct dry_run_result dry_run;
 	bool in_steps; /* roll out in steps even without rollout rules */
 	struct staging_plan plan;
-	char baseline_sha256[SHA256_HEX_SIZE];
-	struct state_command command; /* the last one to be proposed */
 };
 
 static void
@@ -405,69 +403,11 @@ submit(struct push *push, const struct state_command *command, replica_done_fn *
 }
 
 static void
-on_baseline_active(enum err e, const struct state_result *result, void *data)
+propose(struct push *push, struct state_command *command)
 {
-	struct push *push = data;
-
-	if (e != OK || result->code != OK) {
-		fail_proposal(push, e, result);
-		return;
-	}
-	request_add_note(push->request,
-	    "the region had no bundle of its own, so a copy of %s is now active as the baseline",
-	    push->plan.baseline_from);
-	push->command.args = value_object_with(push->request->arena, push->command.args,
-	    value_string_c("if_revision"), wire_u64(push->request->arena, result->revision));
-	submit(push, &push->command, on_committed);
-}
-
-static void
-on_baseline_uploaded(enum err e, const struct state_result *result, void *data)
-{
-	struct push *push = data;
-	struct request *request = push->request;
-	const struct state_command command = {
-		.kind = STATE_PUSH_BUNDLE,
-		.args = wire_object(request->arena,
-		    ARGS_FIELDS(push_bundle, .region = value_string(request->routing.region),
-			.sha256 = value_string_c(push->baseline_sha256),
-			.size = wire_u64(request->arena, push->plan.baseline.len),
-			.from = value_string_c(push->plan.baseline_from),
-			.if_revision = value_defined(push->args.if_revision) ?
-			    push->args.if_revision :
-			    value_int(0),
-			.activate = value_bool(true))),
-		.principal = request->principal,
-		.rbac_enforced = request->rbac_enforced,
-	};
-
-	if (e != OK || result->code != OK)
-		fail_proposal(push, e, result);
-	else
-		submit(push, &command, on_baseline_active);
-}
-
-/* Proposes the command, after the baseline if the plan has one. */
-static void
-propose(struct push *push, const struct state_command *command)
-{
-	struct request *request = push->request;
-	struct str baseline = push->plan.baseline;
-
-	push->command = *command;
-	if (must_hold(push)) {
-		submit(push, &push->command, on_committed);
-		return;
-	}
-	push->command.args = with_staging_args(push, command->args);
-	if (baseline.len == 0) {
-		submit(push, &push->command, on_committed);
-		return;
-	}
-	sha256_hex(baseline.p, baseline.len, push->baseline_sha256);
-	blob_upload_start(request->replica, request->arena, request->principal,
-	    &(struct blob_range){ push->baseline_sha256, baseline, 0, request->routing.region },
-	    on_baseline_uploaded, push);
+	if (!must_hold(push))
+		command->args = with_staging_args(push, command->args);
+	submit(push, command, on_committed);
 }
 
 static void

@@ -168,7 +168,7 @@ verify_job(void *data)
 	if (r->e != OK)
 		return;
 	if (r->deletes_active)
-		r->e = staging_check_delete(view, r->request->routing.region, r->request->arena,
+		r->e = staging_check_delete(view, SCOPE_OF(r->request->routing), r->request->arena,
 		    &r->diag);
 	if (r->e == OK && r->sha256.len != 0)
 		r->e = signature_check_stored(view, r->request->routing.region, r->owner, r->sha256,

@@ -1,9 +1,8 @@
-/* Resolves the rollout rules of a new version from the region's setting, the active
- * bundle and the request. */
+/* Resolves the rollout rules of a new version from the request, and from the setting and the
+ * active bundle of its scope and of each outer scope. */
 #include "controller/bundles/staging.h"
 
 #include "controller/replica/eval_inputs.h"
-#include "controller/rpc/typo_check.h"
 #include "decision/pipeline/pipeline.h"
 #include "value/duration.h"
 
@@ -67,6 +66,28 @@ rule_is_weakened(const struct staging_rule *rule, struct value rules, struct val
 	return rule->kind == LOWER_LIMIT ? to < from : to > MAX(from, rule->allowed);
 }
 
+/* Returns true if `next` is weaker than `rules`, or laxer than a value that `minimums` states. */
+static bool
+rule_is_violated(const struct staging_rule *rule, struct value rules, struct value minimums,
+    struct value next)
+{
+	uint64_t from = rule_get(rule, rules), to = rule_get(rule, next);
+	bool is_stated = value_defined(value_get(minimums, value_string_c(rule->name)));
+	bool is_laxer = rule->kind == UPPER_LIMIT ? to > from : to < from;
+
+	return rule_is_weakened(rule, rules, next) || (is_stated && is_laxer);
+}
+
+/* Returns `rules` with the value that the rule has in `source`. */
+static struct value
+rule_copy(struct arena *arena, const struct staging_rule *rule, struct value source,
+    struct value rules)
+{
+	return value_object_with(arena, rules, value_string_c(rule->name),
+	    setting_value(arena, setting_find(&rollout_rule_table, rule->name),
+		(int64_t)rule_get(rule, source)));
+}
+
 /* Returns the rules in force once a bundle with the rules `next` is active. It may
  * loosen a limit only as far as the default. */
 static struct value
@@ -79,27 +100,49 @@ rules_inherit(struct arena *arena, struct value kept, struct value next)
 
 		if (rule_is_weakened(rule, kept, next) &&
 		    rule_is_weakened(rule, value_object_from(NULL, 0), next))
-			next = value_object_with(arena, next, value_string_c(rule->name),
-			    setting_value(arena, setting_find(&rollout_rule_table, rule->name),
-				(int64_t)rule_get(rule, kept)));
+			next = rule_copy(arena, rule, kept, next);
 	}
 	return next;
 }
 
+/* Returns the rules of an inner scope, made as strict as those of an outer scope. Either may be
+ * undefined. The outer scope's choice of a canary is not inherited, because it may contain no
+ * object of the inner scope. */
+static struct value
+rules_bind(struct arena *arena, struct value outer, struct value inner)
+{
+	if (!value_defined(outer))
+		return inner;
+	if (!value_defined(inner))
+		return ROW_REWRITE(arena, outer, rollout_rules, .canary_objects = VALUE_NIL,
+		    .canary_labels = VALUE_NIL);
+	for (size_t i = 0; i < ARRAY_LEN(protected_rules); i++)
+		if (rule_is_violated(&protected_rules[i], outer, outer, inner))
+			inner = rule_copy(arena, &protected_rules[i], outer, inner);
+	return inner;
+}
+
 /* The rules in force */
 
-struct staging {
+struct staging { /* What one scope itself requires. */
+	struct scope scope;
 	struct value setting; /* as from staging_setting() */
-	struct value rules; /* undefined if the region is not staged */
-	struct row_active active; /* the region's own bundle */
+	struct value rules; /* undefined if it requires no staging */
+	struct row_active active;
+};
+
+/* The staging of a scope, and then that of each outer scope. */
+struct staging_chain {
+	struct staging scopes[SCOPE_LEVELS];
+	size_t n;
 };
 
 static enum err
-get_row(struct state_view *view, enum state_table table, struct str region, struct arena *arena,
+get_row(struct state_view *view, enum state_table table, struct scope scope, struct arena *arena,
     struct row_active *row, struct diag *diag)
 {
 	struct value value = VALUE_UNDEF;
-	enum err e = state_get(view, table, region, arena, &value, diag);
+	enum err e = state_get_in_scope(view, table, scope, STR(""), arena, &value, diag);
 
 	row_active_read(value, row);
 	return e == ERR_NOTFOUND ? OK : e;
@@ -110,11 +153,28 @@ staging_setting(struct state_view *view, struct str region, struct arena *arena,
     struct diag *diag)
 {
 	struct row_active row;
-	enum err e = get_row(view, STATE_TABLE_REGION, region, arena, &row, diag);
+	enum err e = get_row(view, STATE_TABLE_REGION, REGION_SCOPE(region), arena, &row, diag);
 
 	if (e == OK)
 		*ret = row.staging;
 	return e;
+}
+
+bool
+staging_has_objects(struct state_view *view, struct scope scope, struct arena *arena)
+{
+	static const enum state_table tables[] = { STATE_TABLE_TARGET, STATE_TABLE_CIRCUIT };
+	const struct state_list_query query = {
+		.region = scope_level(scope) == LEVEL_GLOBAL ? STR("") : scope.region,
+		.space = scope.namespace,
+		.limit = 1,
+	};
+	struct value rows;
+
+	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
+		if (state_list(view, tables[i], &query, arena, &rows, NULL) == OK && rows.len != 0)
+			return true;
+	return false;
 }
 
 static struct value
@@ -129,18 +189,20 @@ bundle_rules(struct arena *arena, const struct bundle *bundle)
 }
 
 static enum err
-staging_read(struct state_view *view, struct str region, struct arena *arena, struct staging *s,
+staging_read(struct state_view *view, struct scope scope, struct arena *arena, struct staging *s,
     struct diag *diag)
 {
 	struct bundle bundle;
-	enum err e = staging_setting(view, region, arena, &s->setting, diag);
+	enum err e;
 
-	if (e == OK)
-		e = get_row(view, STATE_TABLE_ACTIVE, region, arena, &s->active, diag);
+	*s = (struct staging){ .scope = scope, .setting = VALUE_UNDEF, .rules = VALUE_UNDEF };
+	e = get_row(view, STATE_TABLE_ACTIVE, scope, arena, &s->active, diag);
+	if (e == OK && scope_level(scope) != LEVEL_NAMESPACE)
+		e = staging_setting(view, scope.region, arena, &s->setting, diag);
 	if (e != OK)
 		return e;
 	s->rules = s->setting.tag == VALUE_OBJECT ? s->setting : VALUE_UNDEF;
-	if (value_defined(s->setting) || !s->active.known)
+	if (value_defined(s->setting) || s->active.version == 0)
 		return OK;
 	e = stored_bundle_read(view, VIEW_KEEP, s->active.sha256, arena, &bundle, diag);
 	if (e == OK)
@@ -148,120 +210,100 @@ staging_read(struct state_view *view, struct str region, struct arena *arena, st
 	return e;
 }
 
-/* Refuses a change of the default bundle while a staged region follows it. */
 static enum err
-check_followers(struct state_view *view, struct arena *arena, const char *alternative,
-    struct diag *diag)
+staging_read_chain(struct state_view *view, struct scope scope, struct arena *arena,
+    struct staging_chain *chain, struct diag *diag)
 {
-	struct value rows = VALUE_UNDEF;
-	enum err e = state_list(view, STATE_TABLE_REGION, NULL, arena, &rows, diag);
+	enum err e = OK;
 
-	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
-		struct row_active setting, active;
-
-		row_active_read(rows.items[i], &setting);
-		e = get_row(view, STATE_TABLE_ACTIVE, setting.region, arena, &active, diag);
-		if (e == OK && setting.staging.tag == VALUE_OBJECT && !active.known &&
-		    region_has_object(view, arena, setting.region))
-			e = err_set(diag, ERR_REFUSED,
-			    "cannot change the default bundle: region " STR_FMT
-			    " follows it and requires staging; push to that region first%s",
-			    STR_ARG(setting.region), alternative);
-	}
+	for (int level = (int)scope_level(scope); e == OK && level < SCOPE_LEVELS; level++)
+		e = staging_read(view, scope_outer(scope, (enum scope_level)level), arena,
+		    &chain->scopes[chain->n++], diag);
 	return e;
 }
 
+/* Returns the region's name as a shell needs it. */
+static struct str
+quoted_region(struct scope scope)
+{
+	return scope_level(scope) == LEVEL_GLOBAL ? STR("'*'") : scope.region;
+}
+
 enum err
-staging_check_delete(struct state_view *view, struct str region, struct arena *arena,
+staging_check_delete(struct state_view *view, struct scope scope, struct arena *arena,
     struct diag *diag)
 {
-	struct staging s = { .rules = VALUE_UNDEF };
+	struct staging s;
 	enum err e;
 
-	if (str_eq_c(region, "*"))
-		return check_followers(view, arena, "", diag);
-	if (!region_has_object(view, arena, region))
+	if (scope_level(scope) == LEVEL_NAMESPACE || !staging_has_objects(view, scope, arena))
 		return OK;
-	e = staging_read(view, region, arena, &s, diag);
-	if (e != OK || !s.active.known || !value_defined(s.rules))
+	e = staging_read(view, scope, arena, &s, diag);
+	if (e != OK || s.active.version == 0 || !value_defined(s.rules))
 		return e;
 	return err_set(diag, ERR_REFUSED,
-	    "cannot delete the active bundle: region " STR_FMT
-	    " requires staging; an admin can run `regent cluster region set " STR_FMT
-	    " --staging off`",
-	    STR_ARG(region), STR_ARG(region));
+	    "cannot delete the active bundle: %s requires staging; an admin can run `regent cluster "
+	    "region set " STR_FMT " --staging off`",
+	    scope_describe(arena, scope), STR_ARG(quoted_region(scope)));
 }
 
 /* Planning */
 
+/* Checks the rules of a rollout against what one scope requires. Every value that an outer scope
+ * states is a minimum. Within the scope itself, only the values of its setting are. */
 static enum err
-apply_overrides(const struct staging *s, const struct staging_request *r, struct staging_plan *plan,
+check_overrides(const struct staging *s, bool is_outer, struct value rules, struct arena *arena,
     struct diag *diag)
 {
-	struct value overrides = r->args->rules;
+	for (size_t i = 0; value_defined(s->rules) && i < ARRAY_LEN(protected_rules); i++) {
+		const struct staging_rule *rule = &protected_rules[i];
 
-	if (!value_defined(s->rules)) {
+		if (rule_is_violated(rule, s->rules, is_outer ? s->rules : s->setting, rules))
+			return err_set(diag, ERR_REFUSED,
+			    "cannot change %s from %s to %s: that weakens the staging of %s; use "
+			    "`regent rollout promote` for one version, or %s",
+			    rule->name, rule_text(arena, rule, rule_get(rule, s->rules)),
+			    rule_text(arena, rule, rule_get(rule, rules)),
+			    scope_describe(arena, s->scope),
+			    scope_level(s->scope) == LEVEL_NAMESPACE ?
+				"change data.regent.rollout" :
+				"`regent cluster region set`");
+	}
+	return OK;
+}
+
+static enum err
+plan_rules(const struct staging_chain *chain, const struct staging_request *r,
+    struct staging_plan *plan, struct diag *diag)
+{
+	struct value overrides = r->args->rules, required = chain->scopes[0].rules;
+	struct arena *arena = r->request->arena;
+	enum err e = OK;
+
+	for (size_t i = 1; i < chain->n; i++)
+		required = rules_bind(arena, chain->scopes[i].rules, required);
+	if (!value_defined(required)) {
 		plan->rules = r->in_steps && !value_defined(overrides) ?
 		    value_object_from(NULL, 0) :
 		    overrides;
 		return OK;
 	}
-	plan->rules = !value_defined(overrides) ?
-	    s->rules :
-	    value_merge(r->request->arena, overrides, s->rules);
-	for (size_t i = 0; i < ARRAY_LEN(protected_rules); i++) {
-		const struct staging_rule *rule = &protected_rules[i];
-		unsigned long long from = rule_get(rule, s->rules);
-		unsigned long long to = rule_get(rule, plan->rules);
-		bool is_set = value_defined(value_get(s->setting, value_string_c(rule->name)));
-
-		if (rule_is_weakened(rule, s->rules, plan->rules) ||
-		    (is_set && (rule->kind == UPPER_LIMIT ? to > from : to < from)))
-			return err_set(diag, ERR_REFUSED,
-			    "cannot change %s from %s to %s: that weakens the staging of "
-			    "region " STR_FMT
-			    "; use `regent rollout promote` for one version, or `regent cluster "
-			    "region set`",
-			    rule->name, rule_text(r->request->arena, rule, from),
-			    rule_text(r->request->arena, rule, to),
-			    STR_ARG(r->request->routing.region));
-	}
-	return OK;
-}
-
-/* The built-in policy is represented by a bundle with empty settings. */
-static enum err
-plan_baseline(struct state_view *view, struct arena *arena, struct staging_plan *plan,
-    struct diag *diag)
-{
-	const struct rego_source settings = { .file = "data.json",
-		.text = STR("{\"regent\": {}}\n") };
-	struct buf archive = { 0 };
-	struct row_active shared;
-	uint64_t size;
-	enum err e = get_row(view, STATE_TABLE_ACTIVE, STR("*"), arena, &shared, diag);
-
-	if (e == OK)
-		e = !shared.known ? bundle_pack_files(&settings, 1, &archive, diag) :
-				    state_bundle_read(view, shared.sha256, 0, STATE_BUNDLE_MAX,
-					&archive, &size, diag);
-	if (e == OK) {
-		plan->baseline = str_from(arena_memdup(arena, archive.data, archive.len),
-		    archive.len);
-		plan->baseline_from = shared.known ? "the default bundle" : "the built-in policy";
-	}
-	buf_fini(&archive);
+	plan->rules = !value_defined(overrides) ? required :
+						  value_merge(arena, overrides, required);
+	for (size_t i = 0; e == OK && i < chain->n; i++)
+		e = check_overrides(&chain->scopes[i], i != 0, plan->rules, arena, diag);
 	return e;
 }
 
-/* A candidate's own rules must not count before it is promoted. */
+/* A candidate's own rules must not count before it is promoted. A namespace keeps no rules from
+ * earlier bundles, because it has no setting with which an admin could end them. */
 static void
 plan_kept_rules(const struct staging *s, const struct staging_request *r, struct staging_plan *plan)
 {
 	struct value own = bundle_rules(r->request->arena, r->bundle);
 	struct value next = rules_inherit(r->request->arena, s->rules, own);
 
-	if (value_defined(s->setting))
+	if (value_defined(s->setting) || scope_level(s->scope) == LEVEL_NAMESPACE)
 		return;
 	plan->kept = value_defined(plan->rules) ? s->rules : next;
 	if (value_defined(next) && !value_eq(next, own))
@@ -304,40 +346,45 @@ plan_replacement(const struct row_rollout *old, const struct staging_request *r,
 	return OK;
 }
 
+/* Says why a version is staged although its own scope does not require that. */
+static void
+note_outer_staging(const struct staging_chain *chain, struct request *request)
+{
+	size_t i = 0;
+
+	while (i < chain->n && !value_defined(chain->scopes[i].rules))
+		i++;
+	if (i != 0 && i < chain->n)
+		request_add_note(request, "%s requires staging",
+		    scope_describe(request->arena, chain->scopes[i].scope));
+}
+
 enum err
 staging_plan_make(struct state_view *view, const struct staging_request *r,
     struct staging_plan *plan, struct diag *diag)
 {
-	struct str region = r->request->routing.region;
+	struct scope scope = SCOPE_OF(r->request->routing);
 	struct arena *arena = r->request->arena;
-	struct staging s = { .rules = VALUE_UNDEF };
-	enum err e;
+	struct staging_chain chain = { .n = 0 };
+	const struct staging *own = &chain.scopes[0];
+	enum err e = rollout_rules_validate(r->args->rules, diag);
 
-	if (str_eq_c(region, "*") && (r->in_steps || value_defined(r->args->rules)))
-		return err_set(diag, ERR_REFUSED,
-		    "the default bundle cannot be staged: choose a region with --region");
-	if (str_eq_c(region, "*"))
-		return r->args->approve.len != 0 ?
-		    OK :
-		    check_followers(view, arena, ", or use --approve REASON", diag);
-	e = rollout_rules_validate(r->args->rules, diag);
 	if (e == OK)
-		e = staging_read(view, region, arena, &s, diag);
+		e = staging_read_chain(view, scope, arena, &chain, diag);
 	if (e == OK)
-		e = apply_overrides(&s, r, plan, diag);
-	if (e == OK && r->args->version != s.active.version)
-		e = plan_replacement(&s.active.rollout, r, plan, diag);
+		e = plan_rules(&chain, r, plan, diag);
+	if (e == OK && (r->args->version == 0 || r->args->version != own->active.version))
+		e = plan_replacement(&own->active.rollout, r, plan, diag);
 	if (e != OK)
 		return e;
-	if (value_defined(plan->rules) && !region_has_object(view, arena, region)) {
+	if (value_defined(plan->rules) && !staging_has_objects(view, scope, arena)) {
 		plan->rules = VALUE_UNDEF;
 		request_add_note(r->request,
-		    "the version is not staged: region " STR_FMT
-		    " has no target or circuit to compare versions on",
-		    STR_ARG(region));
+		    "the version is not staged: %s has no target or circuit to compare versions on",
+		    scope_describe(arena, scope));
 	}
-	plan_kept_rules(&s, r, plan);
-	return value_defined(plan->rules) && !s.active.known ?
-	    plan_baseline(view, arena, plan, diag) :
-	    OK;
+	if (value_defined(plan->rules))
+		note_outer_staging(&chain, r->request);
+	plan_kept_rules(own, r, plan);
+	return OK;
 }

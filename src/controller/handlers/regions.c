@@ -4,37 +4,51 @@
 #include "controller/rpc/typo_check.h"
 #include "decision/pipeline/pipeline.h"
 
+/* Returns the row of a region or of "*". */
+static enum err
+region_row(struct state_view *view, struct value name, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	struct value rules = VALUE_UNDEF;
+	uint64_t revision = 0;
+	enum err e = state_stream_revision(view, value_str(name), &revision, diag);
+
+	if (e == OK)
+		e = staging_setting(view, value_str(name), arena, &rules, diag);
+	if (e != OK)
+		return e;
+	*ret = OBJECT(arena, { "region", name }, { "revision", wire_u64(arena, revision) },
+	    { "staging",
+		value_string_c(rules.tag == VALUE_OBJECT ? "on" :
+			value_defined(rules)		 ? "off" :
+							   "bundle") },
+	    { "rules", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF });
+	return OK;
+}
+
+/* The list begins with "*" if that has a setting, which concerns every region. */
 static void
 run_region_list(struct request *request)
 {
 	struct arena *arena = request->arena;
 	struct state_view *view = request_view(request);
-	struct value names = VALUE_UNDEF, *rows = NULL;
+	struct value names = value_array(NULL, 0), global = VALUE_UNDEF, *rows;
 	struct diag diag = { 0 };
+	size_t n = 0;
 	enum err e;
 
 	if (view == NULL)
 		return;
 	e = state_regions(view, arena, &names, &diag);
 	if (e == OK)
-		rows = arena_array(arena, names.len, sizeof(*rows));
-	for (uint32_t i = 0; e == OK && i < names.len; i++) {
-		struct value rules = VALUE_UNDEF;
-		uint64_t revision = 0;
-
-		e = state_stream_revision(view, value_str(names.items[i]), &revision, &diag);
-		if (e == OK)
-			e = staging_setting(view, value_str(names.items[i]), arena, &rules, &diag);
-		rows[i] = OBJECT(arena, { "region", names.items[i] },
-		    { "revision", wire_u64(arena, revision) },
-		    { "staging",
-			value_string_c(rules.tag == VALUE_OBJECT ? "on" :
-				value_defined(rules)		 ? "off" :
-								   "bundle") },
-		    { "rules", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF });
-	}
+		e = staging_setting(view, STR("*"), arena, &global, &diag);
+	rows = arena_array(arena, names.len + 1, sizeof(*rows));
+	if (e == OK && value_defined(global))
+		e = region_row(view, value_string_c("*"), arena, &rows[n++], &diag);
+	for (uint32_t i = 0; e == OK && i < names.len; i++)
+		e = region_row(view, names.items[i], arena, &rows[n++], &diag);
 	state_view_close(view);
-	respond_with(request, e, e == OK ? value_array(rows, names.len) : VALUE_UNDEF, &diag);
+	respond_with(request, e, value_array(rows, n), &diag);
 }
 
 static void

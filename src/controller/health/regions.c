@@ -5,6 +5,7 @@
 #include "controller/health/internal.h"
 #include "storage/state/data_history.h"
 #include "storage/state/region_quota.h"
+#include "storage/state/rollout.h"
 
 static void
 add_limit(struct health_scan *scan, const struct limit_event *event)
@@ -130,51 +131,86 @@ check_source(struct health_scan *scan, struct value value)
 }
 
 static void
+describe_stopped_rollout(struct arena *arena, const struct row_active *active,
+    struct problem *problem)
+{
+	const struct row_rollout *rollout = &active->rollout;
+	struct str reason = rollout_state_reason(rollout);
+
+	problem->type = PROBLEM_ROLLOUT_STOPPED;
+	problem->since_s = rollout->phase_changed / NS_PER_S;
+	problem->summary = arena_printf(arena, "The rollout of version %llu in " SCOPE_FMT " %s",
+	    (unsigned long long)rollout->version, SCOPE_ARG(SCOPE_OF(*active)),
+	    rollout->rolled_back	      ? "was rolled back" :
+		rollout->phase == ROW_STOPPED ? "has stopped" :
+						"is inconclusive");
+	problem->cause = rollout->rolled_back ?
+	    arena_printf(arena, "After promotion: " STR_FMT, STR_ARG(reason)) :
+	    arena_printf(arena, "At %s: " STR_FMT, row_enum_name(ROW_ENUM_step, (int)rollout->step),
+		STR_ARG(reason));
+	problem->remedy = arena_printf(arena,
+	    "Push a corrected bundle, or end the rollout with regent rollout abort %s.",
+	    scope_flags(arena, SCOPE_OF(*active)));
+}
+
+static void
+describe_running_rollout(struct arena *arena, const struct row_active *active,
+    struct problem *problem)
+{
+	const struct row_rollout *rollout = &active->rollout;
+	struct str outer = rollout_paused_by(rollout);
+	bool shadow = rollout->step == ROW_STEP_SHADOW;
+
+	problem->type = PROBLEM_ROLLOUT_IN_PROGRESS;
+	problem->since_s = rollout->since / NS_PER_S;
+	if (outer.len != 0) {
+		problem->label = "paused";
+		problem->summary = arena_printf(arena,
+		    "The rollout of version %llu in " SCOPE_FMT " is paused",
+		    (unsigned long long)rollout->version, SCOPE_ARG(SCOPE_OF(*active)));
+		problem->cause = arena_printf(arena, "The rollout in %s comes first.",
+		    scope_describe(arena, scope_parse(outer)));
+		problem->remedy = "Wait until that rollout ends. This one then resumes by itself.";
+		return;
+	}
+	problem->label = shadow ? "shadow" : "canary";
+	problem->summary = arena_printf(arena, "Version %llu of " SCOPE_FMT " runs %s",
+	    (unsigned long long)rollout->version, SCOPE_ARG(SCOPE_OF(*active)),
+	    shadow ? "in shadow" : "as a canary");
+	problem->cause = arena_printf(arena, "Its %s are compared with %s.",
+	    shadow ? "shadow results" : "decisions",
+	    active->version == 0 ?
+		"the policy without it" :
+		arena_printf(arena, "version %llu", (unsigned long long)active->version));
+	problem->remedy = "Wait for its verdict.";
+}
+
+static void
 check_rollout(struct health_scan *scan, struct value row)
 {
 	struct arena *arena = scan->arena;
 	struct row_active active;
 	const struct row_rollout *rollout = &active.rollout;
-	struct problem problem = { .type = PROBLEM_ROLLOUT_STOPPED };
-	const char *step;
+	struct problem problem = { 0 };
+	unsigned long long version;
 
 	row_active_read(row, &active);
-	step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
-	if (rollout_needs_attention(rollout)) {
-		struct str reason = rollout_state_reason(rollout);
-
-		problem.since_s = rollout->phase_changed / NS_PER_S;
-		problem.summary = arena_printf(arena,
-		    "The rollout of version %llu in " STR_FMT " %s",
-		    (unsigned long long)rollout->version, STR_ARG(active.region),
-		    rollout->rolled_back	      ? "was rolled back" :
-			rollout->phase == ROW_STOPPED ? "has stopped" :
-							"is inconclusive");
-		problem.cause = rollout->rolled_back ?
-		    arena_printf(arena, "After promotion: " STR_FMT, STR_ARG(reason)) :
-		    arena_printf(arena, "At %s: " STR_FMT, step, STR_ARG(reason));
-		problem.remedy =
-		    "Push a corrected bundle, or end the rollout with regent rollout abort.";
-	} else if (state_rollout_in_progress(rollout) && rollout->step != ROW_STEP_REPLAY) {
-		bool shadow = rollout->step == ROW_STEP_SHADOW;
-
-		problem.type = PROBLEM_ROLLOUT_IN_PROGRESS;
-		problem.label = shadow ? "shadow" : "canary";
-		problem.since_s = rollout->since / NS_PER_S;
-		problem.summary = arena_printf(arena, "Version %llu of " STR_FMT " runs %s",
-		    (unsigned long long)rollout->version, STR_ARG(active.region),
-		    shadow ? "in shadow" : "as a canary");
-		problem.cause = arena_printf(arena, "Its %s are compared with version %llu.",
-		    shadow ? "shadow results" : "decisions", (unsigned long long)active.version);
-		problem.remedy = "Wait for its verdict.";
-	} else {
+	active.rollout = state_rollout_for_reader(scan->view, &active, arena);
+	version = rollout->version;
+	if (rollout_needs_attention(rollout))
+		describe_stopped_rollout(arena, &active, &problem);
+	else if (state_rollout_in_progress(rollout) &&
+	    (rollout->step != ROW_STEP_REPLAY || rollout_paused_by(rollout).len != 0))
+		describe_running_rollout(arena, &active, &problem);
+	else
 		return;
-	}
 	problem.region = active.region;
-	problem.instance = str_from_c(arena_printf(arena, "%llu",
-	    (unsigned long long)rollout->version));
-	problem.command = arena_printf(arena, "regent rollout status --region " STR_FMT,
-	    STR_ARG(active.region));
+	problem.scope = str_from_c(scope_text(arena, SCOPE_OF(active)));
+	problem.instance = str_from_c(active.namespace.len == 0 ?
+		arena_printf(arena, "%llu", version) :
+		arena_printf(arena, STR_FMT "/%llu", STR_ARG(active.namespace), version));
+	problem.command = arena_printf(arena, "regent rollout status %s",
+	    scope_flags(arena, SCOPE_OF(active)));
 	problem_add(scan, &problem);
 }
 
@@ -182,7 +218,7 @@ void
 health_check_table(struct health_scan *scan, enum state_table table,
     void (*check)(struct health_scan *, struct value))
 {
-	struct state_list_query query = { .limit = 0 };
+	struct state_list_query query = { .with_namespaces = true };
 	struct state_page page;
 
 	do {

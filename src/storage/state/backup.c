@@ -326,7 +326,7 @@ verify_active(struct verifier *v, struct value value, struct store_key *ret)
 	row_active_read(value, &row);
 	*ret = key_from_text(row.region);
 	e = require_region(v, row.region);
-	return e == OK ? require_blob(v, row.sha256, row.size) : e;
+	return e == OK && row.version != 0 ? require_blob(v, row.sha256, row.size) : e;
 }
 
 static enum err

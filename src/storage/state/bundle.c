@@ -97,7 +97,7 @@ stack_after_activate(struct arena *arena, const struct row_active *old, uint64_t
 	for (uint32_t i = len - MIN(len, (uint32_t)STACK_MAX); i < len; i++)
 		if (stack_at(old, i) != version)
 			items[n++] = old->rollback_stack.items[i];
-	if (old->known)
+	if (old->version != 0)
 		items[n++] = wire_u64(arena, old->version);
 	return value_array(items, n);
 }
@@ -218,7 +218,8 @@ default_rollback_version(struct apply *a, struct scope scope, const struct row_a
 			return OK;
 		n_identical++;
 	}
-	if (n_identical == stack_length(active) && !state_rollout_is_watching(&active->rollout)) {
+	if (n_identical == stack_length(active) &&
+	    (!state_rollout_is_watching(&active->rollout) || active->rollout.baseline == 0)) {
 		row_version_read(VALUE_UNDEF, ret);
 		return OK;
 	}
@@ -294,13 +295,13 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c, struct val
 	e = active_get_own(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
-	if (!old.known)
-		return err_set(a->diag, ERR_NOTFOUND, "%s has no active bundle to roll back",
-		    scope_describe(a->arena, SCOPE_OF(args)));
 	/* Undo the latest action, which here is a rollout that has not replaced
 	 * anything yet. */
 	if (args.version == 0 && state_rollout_in_progress(&old.rollout))
 		return stop_rollout(a, &old, args.note, ret);
+	if (old.version == 0)
+		return err_set(a->diag, ERR_NOTFOUND, "%s has no active bundle to roll back",
+		    scope_describe(a->arena, SCOPE_OF(args)));
 	e = rollback_version(a, &old, args.version, &version);
 	if (e != OK)
 		return e;
@@ -449,7 +450,7 @@ apply_push_bundle(struct apply *a, const struct state_command *c, struct value *
 	    .version = wire_u64(a->arena, version.version));
 	if (value_defined(args.staging))
 		old.staging = args.staging;
-	if (e == OK && args.activate && value_defined(args.rules) && old.known)
+	if (e == OK && args.activate && value_defined(args.rules))
 		e = begin_rollout(a, &version, &old, c, ret);
 	else if (e == OK && args.activate)
 		e = activate_version(a, &version, &old, false, args.note, ret);

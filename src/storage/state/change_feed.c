@@ -238,6 +238,8 @@ change_value(struct store_txn *txn, const struct change *change, struct arena *a
 		/* Agents do not need the rollout, which changes without publication. */
 		k = key_from_feed(change->key);
 		e = row_get(txn, STORE_ACTIVE, &k, arena, &row, diag);
+		if (e == OK && wire_u64_or(row, "version", 0) == 0)
+			e = ERR_NOTFOUND; /* The row only holds the rollout of a first bundle. */
 		if (e == OK)
 			row = ROW_REWRITE(arena, row, active, .rollout = VALUE_NIL,
 			    .staging = VALUE_NIL);

@@ -8,6 +8,7 @@
 
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
+#include "storage/state/rollout.h"
 
 /* The active rows of an object's scopes, by level. Decisions do not change these rows, so the
  * next decision of a command reads only those of the scopes that differ. */
@@ -136,23 +137,22 @@ struct expected_layer {
 };
 
 /* Lists the bundles that decide about the object now, outermost first, and returns their number.
- * The candidate of the outermost rollout that controls the object replaces its scope's bundle. */
+ * The candidate that controls the object replaces its scope's bundle, unless it is paused. */
 static size_t
 expected_layers(const struct decision_ctx *d, struct expected_layer ret[SCOPE_LEVELS])
 {
-	bool has_candidate = false;
+	bool is_paused = false;
 	size_t n = 0;
 
 	for (int level = LEVEL_GLOBAL; level >= LEVEL_NAMESPACE; level--) {
 		const struct row_active *active = &d->layers->rows[level];
 		const struct row_rollout *rollout = &active->rollout;
 
-		if (!has_candidate && state_rollout_controls(rollout, d->row.key, d->object)) {
+		if (!is_paused && state_rollout_controls(rollout, d->row.key, d->object))
 			ret[n++] = (struct expected_layer){ rollout->activation, rollout->sha256 };
-			has_candidate = true;
-		} else if (active->known) {
+		else if (active->version != 0)
 			ret[n++] = (struct expected_layer){ active->activation, active->sha256 };
-		}
+		is_paused |= state_rollout_pauses_inner(rollout);
 	}
 	return n;
 }

@@ -78,11 +78,12 @@ apply_delete_bundle(struct apply *a, const struct state_command *c, struct value
 {
 	struct row_version versions[STATE_VERSIONS_MAX + 1];
 	struct args_delete_bundle args;
-	size_t n;
+	size_t n = 0, n_stored;
 	enum err e;
 
 	args_delete_bundle_read(c->args, &args);
 	e = list_versions(a, SCOPE_OF(args), versions, &n);
+	n_stored = n;
 	if (e == OK)
 		e = select_versions(a, &args, versions, &n);
 	if (e != OK)
@@ -96,7 +97,8 @@ apply_delete_bundle(struct apply *a, const struct state_command *c, struct value
 	}
 	if (e == OK)
 		e = scope_raise_deleted_version(a, SCOPE_OF(args), versions[n - 1].version);
-	if (e == OK && args.version == 0)
+	/* Without an active version, the row may still hold a rollout that has stopped. */
+	if (e == OK && n == n_stored)
 		e = active_delete(a, SCOPE_OF(args));
 	if (e == OK && args.version == 0)
 		e = bundle_source_delete(a, SCOPE_OF(args));

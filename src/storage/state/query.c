@@ -502,6 +502,8 @@ catalog_add(struct catalog *catalog, enum store_table table, struct value value,
 
 	if (table == STORE_ACTIVE) {
 		row_active_read(value, &active);
+		if (active.version == 0)
+			return; /* The row only holds the rollout of a first bundle. */
 		avec_push(arena, &catalog->bundles,
 		    ((struct catalog_bundle){ scope_copy(arena, SCOPE_OF(active)), active.version,
 			active.activation,

@@ -1,20 +1,23 @@
 /* State machine of progressive bundle rollouts: backtest (replay), shadow
  * evaluation, canary, and finally a normal activation.
  *
- * A rollout is stored in the scope's active row, so another activation or a
- * rollback ends it. The leader compares the two versions at each tick and
+ * A rollout is stored in its scope's active row, so another activation or a
+ * rollback in that scope ends it. The leader compares the two versions at each tick and
  * commits its results and phase changes, so that a new leader can continue. Its
  * commands name the rollout and step, so a concurrent user action wins. After a
  * failed step, only a user who gives a note can advance the rollout.
  *
  * A promoted version is watched for a while, and a failure then reactivates the
- * baseline. */
+ * baseline.
+ *
+ * A scope's first bundle is compared with having none. Until its promotion, the active row has
+ * the version 0 and no digest. Such a row only holds the rollout, and is no layer of any policy. */
+#include "storage/state/rollout.h"
+
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 enum { WATCH_S_MAX = 30 * 24 * 3600 };
-
-/* Canary selection */
 
 bool
 state_rollout_in_progress(const struct row_rollout *rollout)
@@ -28,6 +31,38 @@ state_rollout_is_watching(const struct row_rollout *rollout)
 {
 	return rollout->watch_until != 0;
 }
+
+bool
+state_rollout_pauses_inner(const struct row_rollout *rollout)
+{
+	return state_rollout_in_progress(rollout) && rollout->step != ROW_STEP_REPLAY;
+}
+
+struct row_rollout
+state_rollout_for_reader(struct state_view *view, const struct row_active *active,
+    struct arena *arena)
+{
+	struct scope scope = SCOPE_OF(*active);
+	struct row_rollout rollout = active->rollout;
+	struct apply a = { .txn = view->txn };
+
+	if (!state_rollout_in_progress(&rollout) && !state_rollout_is_watching(&rollout))
+		return rollout;
+	a.arena = arena_new();
+	for (int level = (int)scope_level(scope) + 1; level < SCOPE_LEVELS; level++) {
+		struct scope outer = scope_outer(scope, (enum scope_level)level);
+		struct row_active row;
+
+		if (active_get_own(&a, outer, &row) == OK &&
+		    state_rollout_pauses_inner(&row.rollout))
+			rollout.raw = value_object_with(arena, rollout.raw,
+			    value_string_c("paused_by"), value_string_c(scope_text(arena, outer)));
+	}
+	arena_free(a.arena);
+	return rollout;
+}
+
+/* Canary selection */
 
 /* Returns true if `names` lists the object, by its key without the region or by
  * a prefix that ends in a slash. */
@@ -90,6 +125,17 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key, struct
 /* Changes fields of a decoded rollout, without storing it. */
 #define ROLLOUT_UPDATE(a, row, ...) \
 	row_rollout_read(ROW_REWRITE((a)->arena, (row)->raw, rollout, __VA_ARGS__), row)
+
+/* Returns the active row of a scope that has no bundle. */
+static struct row_active
+active_without_bundle(struct apply *a, struct scope scope)
+{
+	struct row_active active;
+
+	row_active_read(ROW_WRITE(a->arena, active, SCOPE_FIELDS(scope), .version = value_int(0)),
+	    &active);
+	return active;
+}
 
 static enum err
 active_put(struct apply *a, const struct row_active *active, struct value rollout)
@@ -252,12 +298,13 @@ begin_rollout(struct apply *a, const struct row_version *version, const struct r
     const struct state_command *c, struct value *ret)
 {
 	struct value revision = wire_u64(a->arena, a->revision);
+	struct row_active active = old->known ? *old : active_without_bundle(a, SCOPE_OF(*version));
 	struct row_rollout replaced = old->rollout;
 	struct args_start_rollout args; /* push_bundle has the same names */
 	enum err e;
 
 	args_start_rollout_read(c->args, &args);
-	e = enter_step(a, old,
+	e = enter_step(a, &active,
 	    ROW_WRITE(a->arena, rollout, .version = wire_u64(a->arena, version->version),
 		.sha256 = value_string(version->sha256), .size = wire_u64(a->arena, version->size),
 		.rules = args.rules, .baseline = wire_u64(a->arena, old->version),
@@ -287,11 +334,6 @@ apply_start_rollout(struct apply *a, const struct state_command *c, struct value
 		e = active_get_own(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
-	if (!old.known)
-		return err_set(a->diag, ERR_REFUSED,
-		    "%s has no active bundle to compare version %llu with: use `regent bundle "
-		    "activate` instead",
-		    scope_describe(a->arena, SCOPE_OF(args)), (unsigned long long)args.version);
 	if (old.version == args.version)
 		return err_set(a->diag, ERR_REFUSED, "version %llu is active in %s already",
 		    (unsigned long long)args.version, scope_describe(a->arena, SCOPE_OF(args)));
@@ -319,25 +361,38 @@ set_phase(struct apply *a, const struct row_active *active, enum row_phase to, s
 	return e;
 }
 
-/* Takes control from the candidate. A watched version gives way to its baseline,
- * which pruning keeps because it is on top of the rollback stack. */
+/* Replaces a watched version with its baseline, and gets the new active row. Pruning keeps the
+ * baseline, because it is on top of the rollback stack. */
+static enum err
+reactivate_baseline(struct apply *a, const struct row_active *old, struct str reason,
+    struct row_active *ret_active, struct value *ret)
+{
+	struct scope scope = SCOPE_OF(*old);
+	struct row_version baseline;
+	enum err e;
+
+	if (old->rollout.baseline == 0) {
+		*ret_active = active_without_bundle(a, scope);
+		*ret = ROW_WRITE(a->arena, result, SCOPE_FIELDS(scope),
+		    .revision = wire_u64(a->arena, a->revision));
+		return active_delete(a, scope);
+	}
+	e = version_get(a, scope, old->rollout.baseline, &baseline);
+	if (e == OK)
+		e = activate_version(a, &baseline, old, true, reason, ret);
+	return e == OK ? active_get_own(a, scope, ret_active) : e;
+}
+
+/* Takes control from the candidate, or from a watched version. */
 static enum err
 halt(struct apply *a, const struct row_active *old, struct str reason, struct value *ret)
 {
 	struct row_rollout rollout = old->rollout;
 	bool watching = state_rollout_is_watching(&rollout);
 	struct row_active active = *old;
-	struct row_version baseline;
 	struct value unused;
-	enum err e = OK;
+	enum err e = watching ? reactivate_baseline(a, old, reason, &active, ret) : OK;
 
-	if (watching) {
-		e = version_get(a, SCOPE_OF(*old), rollout.baseline, &baseline);
-		if (e == OK)
-			e = activate_version(a, &baseline, old, true, reason, ret);
-		if (e == OK)
-			e = active_get_own(a, SCOPE_OF(*old), &active);
-	}
 	if (e == OK)
 		e = withdraw_candidate(a, SCOPE_OF(*old), &rollout);
 	if (e != OK)

@@ -89,6 +89,8 @@ current_value(struct state_view *view, const struct row_change_event *event, str
 	if (str_eq_c(event->kind, "bundle")) {
 		key = key_from_feed(event->key);
 		e = row_get(view->txn, STORE_ACTIVE, &key, arena, ret, diag);
+		if (e == OK && wire_u64_or(*ret, "version", 0) == 0)
+			e = ERR_NOTFOUND; /* The row only holds the rollout of a first bundle. */
 	} else if (str_eq_c(event->kind, "stop")) {
 		e = stop_get(view->txn, event->key, arena, ret, diag);
 	} else {
