@@ -147,8 +147,11 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/exemption.c \
 	src/decision/policy/input.c \
 	src/decision/policy/internal.h \
+	src/decision/policy/layer.c \
+	src/decision/policy/object_settings.c \
 	src/decision/policy/policy.c \
 	src/decision/policy/policy.h \
+	src/decision/policy/policy_cache.c \
 	src/decision/policy/policy_cache.h \
 	src/decision/policy/policy_result.c \
 	src/decision/policy/rollout_rules.c \

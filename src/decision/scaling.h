@@ -23,6 +23,7 @@
  * 5. No guard delays or changes a limit. */
 #pragma once
 
+#include "base/scope.h"
 #include "decision/capacity/trial.h"
 #include "decision/decision_evidence.h"
 #include "decision/guards/burst.h"
@@ -38,7 +39,7 @@ enum {
 	/* At low traffic, this many slow or failed calls cannot cause a scale-out: a cold cache or
 	 * a deployment causes a few at any size. */
 	SCALE_IGNORED_BAD_CALLS = 3,
-	SCALE_RULES_MAX = 12, /* Only the strictest rule of each kind and layer is a limit. */
+	SCALE_RULES_MAX = 18, /* Only the strictest rule of each kind and layer is a limit. */
 	/* The default stabilization of a target that is sized by a forecast, tuned for it. */
 	FORECAST_STABILIZATION_S = 120,
 	SCALE_WATCHED_MAX = 64, /* More than the metrics that a target can have. */
@@ -208,8 +209,11 @@ struct watched_metrics { /* The metrics that matching rules have read, as hashes
 	unsigned n;
 };
 
-struct overruled_ceiling { /* The ceiling of a team or a schedule, which a rule can overrule. */
-	bool is_active; /* The last decision exceeded it. */
+struct
+    overruled_ceiling { /* The ceiling of an inner layer or a schedule, which a rule can overrule. */
+	/* The level that a rule needs to overrule all such ceilings which the last decision has
+	 * exceeded. It is 0, that of a namespace, if the decision has exceeded none. */
+	enum scope_level level;
 	int64_t floor_until_ns; /* A floor overrules it until then; INT64_MAX while it matches. */
 };
 

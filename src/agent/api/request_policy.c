@@ -100,8 +100,8 @@ check_run(void *data)
 	struct rego_eval eval = compiled_bundle_eval_options(check->policy, &check->options);
 	const char *exemption = NULL;
 	struct diag diag = { 0 };
-	enum err e = policy_find_exemption(check->policy->policy,
-	    scoped_name_namespace(check->admission.key), &eval, check->arena, &exemption, &diag);
+	enum err e = policy_find_exemption(check->policy->policy, LEVEL_NAMESPACE, &eval,
+	    check->arena, &exemption, &diag);
 
 	check->rule_error = e == OK ? NULL : arena_strdup(check->arena, diag.text);
 	if (exemption != NULL) {

@@ -71,7 +71,7 @@ read_limits(const struct conflict_check *check, const struct tick_result *result
 		    (uint64_t)match->value;
 		uint64_t strictest = ret->limits[match->kind].replicas;
 
-		if (match->origin.is_team || replicas == NO_SIZE)
+		if (match->origin.level == LEVEL_NAMESPACE || replicas == NO_SIZE)
 			continue;
 		/* No ceiling takes the last replica of a target that may not scale to zero. */
 		if (match->kind == RULE_AT_MOST && result->spec.min != 0)
@@ -159,7 +159,7 @@ find_new_failure(struct arena *arena, const struct rule_results *before,
 		const struct rule_failure *failure = &after->failures.items[i];
 		const struct rule_origin *origin = &failure->origin;
 
-		if (!origin->is_team && !rule_results_has_failed(before, origin->package))
+		if (origin->level != LEVEL_NAMESPACE && !rule_results_has_failed(before, origin))
 			return arena_printf(arena,
 			    "the spec makes the region's package %s fail at %s:%u: %s",
 			    origin->package, origin->file, origin->line, failure->text);

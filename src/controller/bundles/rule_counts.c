@@ -20,8 +20,7 @@ struct rule_counts {
 bool
 rule_runs_for(const struct rule *rule, const struct rule_comparison *object)
 {
-	return rule->kind != RULE_EXEMPT && (rule->objects & object->kind) != 0 &&
-	    rule_covers(rule, object->namespace);
+	return rule->kind != RULE_EXEMPT && (rule->objects & object->kind) != 0;
 }
 
 bool
@@ -60,7 +59,7 @@ count_side(struct rule_counts *counts, int side, const struct rule_comparison *o
 		struct rule_count *count = &counts->by_rule[side][i];
 
 		count->evaluated += rule_runs_for(&set->rules.items[i], object);
-		count->is_covered |= rule_covers(&set->rules.items[i], object->namespace);
+		count->is_covered = true;
 	}
 	for (size_t i = 0; i < results->matches.n; i++) {
 		struct rule_count *count = &counts->by_rule[side][results->matches.items[i].rule];
@@ -99,8 +98,7 @@ row_value(const struct rule_counts *counts, int side, size_t i, struct arena *ar
 	    { "evaluated", is_counted ? value_int(count->evaluated) : VALUE_UNDEF },
 	    { "matches_before",
 		counts->is_document ? value_int(counts->by_rule[BEFORE][i].matches) : VALUE_UNDEF },
-	    { "removed", side == BEFORE ? value_bool(true) : VALUE_UNDEF },
-	    { "empty_namespace", count->is_covered ? VALUE_UNDEF : row_text(rule->namespace) });
+	    { "removed", side == BEFORE ? value_bool(true) : VALUE_UNDEF });
 }
 
 static bool

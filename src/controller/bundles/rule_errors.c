@@ -107,7 +107,7 @@ rule_error_find(struct rule_error_search *search, const struct rule_comparison *
 		struct rule_error error;
 
 		if (!rule_runs_for(rule, object) ||
-		    rule_results_has_failed(&after->results, rule->origin.package))
+		    rule_results_has_failed(&after->results, &rule->origin))
 			continue;
 		error.ended = find_ended_limit(object, rule);
 		search->is_incomplete |= search->fuel_used > search->fuel;

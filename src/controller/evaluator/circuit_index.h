@@ -7,7 +7,7 @@
 
 struct circuit_entry {
 	uint64_t scan; /* number of the last scan that found it */
-	uint64_t revision, policy_loads; /* of its row and its region, at the last evaluation */
+	uint64_t revision, policy_serial; /* of its row and its policy, at the last evaluation */
 	int64_t quiet_until_s; /* as in struct tick_result */
 	struct str key;
 };

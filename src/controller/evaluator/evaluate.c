@@ -42,13 +42,14 @@ policy_of_need(const struct tick_outcome *outcome)
 static struct str
 package_path(const struct tick_job *job, const struct tick_outcome *outcome)
 {
-	const struct policy *policy = job->kind == TICK_CIRCUITS ? outcome->active.policy :
-								   policy_of_need(outcome);
-	const char *name = policy == NULL ? "" :
-	    job->kind == TICK_CIRCUITS	  ? policy_circuit(policy) :
-					    policy_scaling(policy);
+	const struct policy_layer *layer = job->kind == TICK_CIRCUITS ?
+	    policy_circuit_layer(outcome->active.policy) :
+	    policy_scaling_layer(policy_of_need(outcome));
+	const char *name = "";
 	char *path;
 
+	if (layer != NULL && layer->error == NULL)
+		name = job->kind == TICK_CIRCUITS ? layer->circuit : layer->scaling;
 	if (strncmp(name, "data.", 5) != 0 || job->evaluator->logger.log == NULL)
 		return STR("");
 	path = arena_strdup(job->arena, name + 5);
@@ -199,7 +200,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 {
 	struct tick_job *job = walk->job;
 	struct cpu_budget *outer = &region->budgets[job->kind];
-	struct cpu_budget *own = &region_namespace_budgets(job, region, key)->budgets[job->kind];
+	struct cpu_budget *own = &region_namespace(job, region, key)->budgets[job->kind];
 	int64_t *costliest_ns = &region->costliest_ns[job->kind];
 	bool has_regions = job->evaluator->regions.n > 1;
 	bool has_namespaces = has_regions || region->namespaces.n > 1;
@@ -236,9 +237,8 @@ collect_cpu_usage(struct tick_job *job)
 
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
 		struct region *region = entry->data;
-		struct region_usage usage = { arena_strdup(job->arena, region->name),
-			arena_strdup(job->arena, region->external), region->active.version,
-			region->spent_ns[job->kind] };
+		struct region_usage usage = { arena_strdup(job->arena, region->name), "",
+			region->active.version, region->spent_ns[job->kind] };
 
 		region->spent_ns[job->kind] = 0;
 		if (region->tick[job->kind] == job->number)
@@ -254,8 +254,6 @@ store_documents(const struct tick_job *job)
 	for (size_t i = 0; (entry = map_next(&job->evaluator->regions, &i)) != NULL;) {
 		struct region *region = entry->data;
 
-		if (region->recorded && region->history != NULL)
-			history_writer_store_documents(region->history, region->external);
 		region->recorded = false;
 	}
 }
@@ -271,7 +269,7 @@ evaluate_rollouts(struct tick_job *job, struct state_view *view, const struct ti
 		struct region *region = entry->data;
 		struct state_command commands[ROLLOUT_COMMANDS_MAX];
 
-		if (region->job != job->number)
+		if (region->snapshot != job->evaluator->n_snapshots)
 			region_refresh(region, view); /* the region has only circuits */
 		for (size_t
 			 n = rollout_evaluate(&region->rollout, view, tick, job->arena, commands),
@@ -335,7 +333,8 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
 	    ref->key.len);
 	const struct tick_result *result = NULL;
 
-	walk->tick.active = region->active;
+	walk->tick.active =
+	    policy_as_active(region_object_policy(job, walk->view, region, key)->policy);
 	walk->last_key = key;
 	if (job->kind == TICK_TARGETS && walk->tick.learn)
 		prepare_forecaster(walk, key, arena);
@@ -401,7 +400,7 @@ static void
 decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
     struct arena *arena)
 {
-	const struct region *region = region_cache_get(walk->job, walk->view,
+	struct region *region = region_cache_get(walk->job, walk->view,
 	    region_key_region(entry->key));
 	const struct tick_result *result;
 	struct row_object_ref ref;
@@ -411,7 +410,8 @@ decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
 	entry->quiet_until_s = result == NULL || region->rollout.analysis != NULL ?
 	    0 :
 	    result->quiet_until_s;
-	entry->policy_loads = region->policy_loads;
+	entry->policy_serial =
+	    region_object_policy(walk->job, walk->view, region, entry->key)->serial;
 }
 
 static void
@@ -419,14 +419,16 @@ scan_circuit(void *data, struct value row, struct arena *arena)
 {
 	struct walk *walk = data;
 	struct tick_job *job = walk->job;
-	const struct region *region;
+	const struct scope_policy *policy;
+	struct region *region;
 	struct circuit_entry *entry;
 	struct row_circuit circuit;
 
 	row_circuit_read(row, &circuit);
 	entry = circuit_index_add(&job->evaluator->circuit_index, circuit.key);
 	region = region_cache_get(job, walk->view, region_key_region(circuit.key));
-	if (entry->revision == circuit.revision && entry->policy_loads == region->policy_loads &&
+	policy = region_object_policy(job, walk->view, region, circuit.key);
+	if (entry->revision == circuit.revision && entry->policy_serial == policy->serial &&
 	    !circuit.stop.known && region->rollout.analysis == NULL && is_quiet(walk, entry))
 		avec_push(job->arena, &job->skipped,
 		    str_from_c(arena_strdup(job->arena, entry->key.p)));
@@ -716,6 +718,8 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view, stru
     struct arena *arena, struct rule_results *ret_rules)
 {
 	struct region region = { .quiet = true };
+	struct policy_active active;
+	struct policy *policy;
 	struct tick_result result;
 	struct tick tick;
 	struct row_object_ref ref;
@@ -726,18 +730,21 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view, stru
 	if (state_key_parse(ref.key, &parts, &diag) != OK)
 		return VALUE_UNDEF;
 	region.name = mem_memdup0(parts.region.p, parts.region.len);
+	region.cache = policy_cache_new();
 	region_refresh(&region, view);
-	tick = tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S,
-	    &region.active);
+	policy = policy_cache_get(region.cache, &region.catalog, scope_parse(ref.key),
+	    stored_blob_reader(view));
+	active = policy_as_active(policy);
+	tick = tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S, &active);
 	rollout_begin(&region.rollout, ROW_CIRCUIT, row, ref.key, &tick);
 	tick.explain = true;
 	windows_lock(windows);
 	pipeline_circuit(&tick, row, arena, &result);
 	windows_unlock(windows);
 	*ret_rules = rule_results_copy(arena, &result.rules);
-	policy_free(region.policy);
-	rollout_fini(&region.rollout);
-	mem_free(region.name);
+	policy_free(policy);
+	region_fini(&region);
+	policy_cache_free(region.cache);
 	return result.explanation;
 }
 
@@ -785,11 +792,11 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 	if (state_key_parse(ref.key, &parts, NULL) != OK)
 		return;
 	region = region_cache_get(walk->job, walk->view, parts.region);
-	IGNORE_RESULT(region_namespace_budgets(walk->job, region, ref.key));
 	if (walk->kind == ROW_TARGET)
 		index_service(walk->job->evaluator, row);
 	call_graph_builder_add(walk->graph, walk->kind, row);
-	subscribe_policy(walk, region->policy, row, arena);
+	subscribe_policy(walk, region_object_policy(walk->job, walk->view, region, ref.key)->policy,
+	    row, arena);
 	if (region->rollout.policy != NULL)
 		subscribe_policy(walk, region->rollout.policy, row, arena);
 }
@@ -844,11 +851,14 @@ tick_job_run(void *data)
 		windows_unlock(job->evaluator->windows);
 	}
 	job->evaluator->forecast_term = job->term;
+	job->evaluator->n_snapshots++;
 	e = replica_open_view(job->evaluator->replica, &view, &job->diag);
 	if (e == OK) {
 		e = job->watch ? subscribe_all(job, view, &job->diag) :
 				 decide_all(job, view, &job->diag);
 		state_view_close(view);
 	}
+	if (job->watch || tick_job_is_tick(job))
+		policy_cache_sweep(job->evaluator->policies);
 	job->failed = e != OK;
 }

@@ -15,6 +15,7 @@
 #include "controller/evaluator/event_queue.h"
 #include "controller/evaluator/scheduler.h"
 #include "decision/pipeline/pipeline.h"
+#include "decision/policy/policy_cache.h"
 
 struct tick_outcome {
 	struct str key;
@@ -107,6 +108,8 @@ struct evaluator {
 	uint64_t n_jobs; /* started so far */
 	int64_t circuit_tick_ns; /* how long the last circuit tick took */
 	struct circuit_index circuit_index; /* owned by the worker */
+	uint64_t n_snapshots; /* of the state, opened so far; owned by the worker */
+	struct policy_cache *policies; /* of all regions; owned by the worker */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
 	struct rollup_recorder recorder; /* of the same term; owned by the worker */

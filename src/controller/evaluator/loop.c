@@ -468,6 +468,7 @@ evaluator_start(const struct runtime *rt, struct replica *replica, struct window
 		.prometheus = prometheus,
 		.logger = *logger,
 		.events = { event_queue_new(), event_queue_new() },
+		.policies = policy_cache_new(),
 		.services_arena = arena_new() };
 	evaluator->scheduler.period_ns[TICK_CIRCUITS] = (int64_t)rt->config->circuit_ms * NS_PER_MS;
 	evaluator->scheduler.period_ns[TICK_TARGETS] = (int64_t)rt->config->scale_ms * NS_PER_MS;

@@ -1,77 +1,135 @@
-/* Compiles each region's active bundle when it changes, and evicts unused regions. */
+/* Keeps the policies of regions and namespaces current, and evicts the unused ones. */
 #include "controller/evaluator/region_cache.h"
 
 #include "base/fair_share.h"
 #include "base/resource_limits.h"
-#include "controller/bundles/validate.h"
 #include "controller/replica/eval_inputs.h"
 
 /* With LIMIT_REGION_CPU_MS, this is twice what the maximum of 20,000 targets typically takes. */
 enum { NAMESPACE_ALLOWANCE_MAX_MS = 1500 };
 
+static bool
+is_same_bundle(const struct policy_layer *a, const struct policy_layer *b)
+{
+	return a != NULL && a->activation == b->activation &&
+	    (a->error == NULL) == (b->error == NULL);
+}
+
+/* Logs the layers of `now` that `before` did not have. A namespace logs only its own. */
 static void
-region_load(struct region *region, struct state_view *view, const struct row_active *active,
-    struct value external)
+log_layers(struct scope scope, const struct policy *before, const struct policy *now)
+{
+	int outermost = scope_level(scope) == LEVEL_NAMESPACE ? LEVEL_NAMESPACE : LEVEL_GLOBAL;
+
+	for (int level = outermost; level >= 0; level--) {
+		const struct policy_layer *layer = policy_layer(now, (enum scope_level)level);
+
+		if (layer == NULL ||
+		    is_same_bundle(policy_layer(before, (enum scope_level)level), layer))
+			continue;
+		if (layer->error != NULL)
+			log_error("cannot compile active bundle: region=" STR_FMT
+				  " version=%llu scope=%s error=%s",
+			    STR_ARG(scope.region), (unsigned long long)layer->version, layer->name,
+			    layer->error);
+		else
+			log_info("bundle is active: region=" STR_FMT " version=%llu scope=%s",
+			    STR_ARG(scope.region), (unsigned long long)layer->version, layer->name);
+	}
+}
+
+/* Replaces the policy of `scope` if the region's catalog gives it other layers. */
+static void
+update_policy(struct region *region, struct state_view *view, struct scope scope,
+    struct scope_policy *own)
+{
+	struct policy *policy = NULL;
+
+	if (own->n_catalogs == region->n_catalogs)
+		return;
+	own->n_catalogs = region->n_catalogs;
+	if (scope_level(scope) != LEVEL_NAMESPACE ||
+	    catalog_find_bundle(&region->catalog, scope) != NULL)
+		policy = policy_cache_get(region->cache, &region->catalog, scope,
+		    stored_blob_reader(view));
+	if (policy_has_same_layers(policy, own->policy)) {
+		policy_free(policy);
+		return;
+	}
+	if (!region->quiet)
+		log_layers(scope, own->policy, policy);
+	policy_free(own->policy);
+	own->policy = policy;
+	own->serial = ++region->n_policies;
+	region->slow_logged = false;
+}
+
+/* A catalog that cannot be read leaves the last one in place. The state machine drops the
+ * decisions of an outdated bundle. */
+static void
+read_catalog(struct region *region, struct state_view *view)
 {
 	struct arena *arena = arena_new();
-	struct rego_errors errors = { .arena = arena };
-	struct buf error = { 0 };
+	char digest[SHA256_HEX_SIZE];
+	struct catalog catalog;
 	struct diag diag = { 0 };
 
-	if (compile_active_bundle(view, active, external, &region->policy, &errors, &diag) != OK) {
-		if (errors.list.n != 0)
-			rego_errors_format(&errors, &error);
-		else
-			buf_add_c(&error, diag.text);
-		log_error("cannot compile active bundle: region=%s version=%llu error=%s",
-		    region->name, (unsigned long long)active->version, buf_cstr(&error));
-	} else if (!region->quiet) {
-		log_info("bundle is active: region=%s version=%llu", region->name,
-		    (unsigned long long)active->version);
+	if (state_catalog(view, REGION_SCOPE(str_from_c(region->name)), arena, &catalog, &diag) !=
+	    OK) {
+		log_error("cannot read bundles and documents: region=%s error=%s", region->name,
+		    diag.text);
+		arena_free(arena);
+		return;
 	}
-	buf_fini(&error);
-	arena_free(arena);
+	catalog_digest(&catalog, digest);
+	region->n_catalogs += strcmp(digest, region->catalog_digest) != 0;
+	memcpy(region->catalog_digest, digest, sizeof(digest));
+	arena_free(region->arena);
+	region->arena = arena;
+	region->catalog = catalog;
 }
 
 void
 region_refresh(struct region *region, struct state_view *view)
 {
-	struct str name = str_from_c(region->name);
+	struct scope scope = REGION_SCOPE(str_from_c(region->name));
 	struct arena *arena = arena_new();
-	char digest[SHA256_HEX_SIZE] = "";
-	struct value row = VALUE_UNDEF, external = VALUE_UNDEF;
+	struct value row = VALUE_UNDEF;
 	struct row_active active;
-	struct diag diag = { 0 };
-	enum err e;
 
-	IGNORE_RESULT(state_active(view, name, arena, &row, &diag));
+	read_catalog(region, view);
+	update_policy(region, view, scope, &region->own);
+	region->active = policy_as_active(region->own.policy);
+	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""), arena, &row,
+	    NULL));
 	row_active_read(row, &active);
-	e = state_external(view, name, arena, NULL, digest, &diag);
-	if (e == OK && active.activation == region->active.activation &&
-	    strcmp(digest, region->external) == 0)
-		goto out;
-	policy_free(region->policy);
-	region->policy = NULL;
-	region->policy_loads++;
-	region->slow_logged = false;
-	memcpy(region->external, digest, sizeof(digest));
-	if (e == OK && active.activation != 0)
-		e = state_external(view, name, arena, &external, digest, &diag);
-	if (e != OK) {
-		log_error("cannot read documents: region=%s error=%s", region->name, diag.text);
-		region->external[0] = '?'; /* forces a retry at the next tick */
-	} else if (active.activation != 0) {
-		region_load(region, view, &active, external);
-		if (region->history != NULL && digest[0] != '\0')
-			history_writer_cache_documents(region->history, digest, external);
-	}
-	region->active = (struct policy_active){ .policy = region->policy,
-		.version = active.version,
-		.activation = active.activation,
-		.external = region->external };
-out:
 	rollout_sync(&region->rollout, view, &active, &region->active);
 	arena_free(arena);
+}
+
+static void
+namespace_free(struct namespace *namespace)
+{
+	policy_free(namespace->own.policy);
+	for (size_t k = 0; k < TICK_KINDS; k++)
+		cpu_budget_fini(&namespace->budgets[k]);
+	mem_free(namespace);
+}
+
+void
+region_fini(struct region *region)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&region->namespaces, &i)) != NULL;)
+		namespace_free(entry->data);
+	map_fini(&region->namespaces);
+	rollout_fini(&region->rollout);
+	policy_free(region->own.policy);
+	for (size_t k = 0; k < TICK_KINDS; k++)
+		cpu_budget_fini(&region->budgets[k]);
+	arena_free(region->arena);
+	mem_free(region->name);
 }
 
 struct region *
@@ -83,23 +141,25 @@ region_cache_get(const struct tick_job *job, struct state_view *view, struct str
 	if (region == NULL) {
 		region = mem_zalloc(sizeof(*region));
 		region->name = mem_memdup0(name.p, name.len);
+		region->cache = evaluator->policies;
 		region->history = replica_history(evaluator->replica);
 		IGNORE_RESULT(map_put(&evaluator->regions, str_from(region->name, name.len),
 		    region));
 	}
-	if (region->job != job->number)
+	if (region->snapshot != evaluator->n_snapshots)
 		region_refresh(region, view);
+	region->snapshot = evaluator->n_snapshots;
 	region->job = job->number;
 	if (!job->watch && tick_job_is_tick(job))
 		region->tick[job->kind] = job->number;
 	return region;
 }
 
-struct namespace_budgets *
-region_namespace_budgets(const struct tick_job *job, struct region *region, struct str key)
+struct namespace *
+region_namespace(const struct tick_job *job, struct region *region, struct str key)
 {
 	struct str scope = region_key_scope(key);
-	struct namespace_budgets *namespace = map_get(&region->namespaces, scope);
+	struct namespace *namespace = map_get(&region->namespaces, scope);
 
 	if (namespace == NULL) {
 		namespace = mem_zalloc(sizeof(*namespace) + scope.len + 1);
@@ -120,20 +180,28 @@ region_namespace_budgets(const struct tick_job *job, struct region *region, stru
 	return namespace;
 }
 
+const struct scope_policy *
+region_object_policy(const struct tick_job *job, struct state_view *view, struct region *region,
+    struct str key)
+{
+	struct scope_policy *own = &region_namespace(job, region, key)->own;
+
+	update_policy(region, view, scope_parse(key), own);
+	return own->policy != NULL ? own : &region->own;
+}
+
 static void
 namespaces_sweep(const struct tick_job *job, struct region *region)
 {
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(&region->namespaces, &i)) != NULL;) {
-		struct namespace_budgets *namespace = entry->data;
+		struct namespace *namespace = entry->data;
 
 		if (namespace->job == job->number)
 			continue;
 		IGNORE_RESULT(map_delete(&region->namespaces, entry->key));
-		for (size_t k = 0; k < TICK_KINDS; k++)
-			cpu_budget_fini(&namespace->budgets[k]);
-		mem_free(namespace);
+		namespace_free(namespace);
 	}
 }
 
@@ -150,12 +218,7 @@ region_cache_sweep(const struct tick_job *job)
 		if (region->job == job->number)
 			continue;
 		IGNORE_RESULT(map_delete(regions, entry->key));
-		map_fini(&region->namespaces);
-		rollout_fini(&region->rollout);
-		policy_free(region->policy);
-		for (size_t k = 0; k < TICK_KINDS; k++)
-			cpu_budget_fini(&region->budgets[k]);
-		mem_free(region->name);
+		region_fini(region);
 		mem_free(region);
 	}
 }

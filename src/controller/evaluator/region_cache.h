@@ -1,5 +1,5 @@
-/* What the evaluator keeps about each region between jobs: its compiled policy, its rollout, and
- * the CPU budgets of the region and its namespaces. */
+/* What the evaluator keeps about each region and its namespaces between jobs: their policies, the
+ * rollout, and the CPU budgets. Only the tick's worker uses them. */
 #pragma once
 
 #include "controller/evaluator/cpu_budget.h"
@@ -7,42 +7,62 @@
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/driver.h"
 
-struct namespace_budgets {
+struct scope_policy { /* The policy of a region or a namespace. */
+	struct policy *policy; /* NULL without a bundle. A namespace has one only with its own. */
+	uint64_t n_catalogs; /* of the region, when the policy was last checked */
+	/* Identifies this policy among all that the objects of a namespace have had. */
+	uint64_t serial;
+};
+
+struct namespace
+{
 	uint64_t job; /* number of the last job that found an object of the namespace */
+	struct scope_policy own;
 	struct cpu_budget budgets[TICK_KINDS];
 	char scope[]; /* REGION/NAMESPACE */
 };
 
-/* The cached policy of a region. Only the tick's worker uses it. */
 struct region {
 	char *name;
-	struct policy_active active; /* has no policy if the bundle does not compile */
-	struct policy *policy; /* owns active.policy */
-	char external[SHA256_HEX_SIZE]; /* digest of the documents */
+	struct policy_cache *cache; /* borrowed */
+	struct arena *arena; /* owns `catalog` */
+	struct catalog catalog; /* of the region, its namespaces and "*" */
+	char catalog_digest[SHA256_HEX_SIZE];
+	uint64_t n_catalogs; /* counts the changes of the catalog */
+	uint64_t n_policies; /* counts the changes of all its policies */
+	uint64_t snapshot; /* number of the snapshot that the catalog was read from */
+	struct scope_policy own;
+	struct policy_active active; /* for `own` */
 	struct rollout rollout;
 	struct history_writer *history; /* NULL if history is disabled */
 	uint64_t job; /* number of the last job that used the region */
 	uint64_t tick[TICK_KINDS]; /* number of the last tick that found an object in it */
-	uint64_t policy_loads; /* counts the changes of the bundle and the documents */
 	int64_t spent_ns[TICK_KINDS]; /* CPU time in the current tick */
 	bool quiet; /* for an explanation: do not log activations */
 	struct cpu_budget budgets[TICK_KINDS];
 	int64_t costliest_ns[TICK_KINDS]; /* CPU time of the tick's costliest namespace */
-	struct map namespaces; /* REGION/NAMESPACE -> struct namespace_budgets */
+	struct map namespaces; /* REGION/NAMESPACE -> struct namespace */
 	bool slow_logged;
 	bool recorded; /* the current job recorded the inputs of a decision */
 };
 
-/* Recompiles the region's policy if its bundle or documents have changed. */
+/* Reads the region's catalog, and updates its own policy and its rollout. */
 void region_refresh(struct region *region, struct state_view *view);
 
-/* Returns the region, refreshed once per job. */
+/* Frees the contents of a region. */
+void region_fini(struct region *region);
+
+/* Returns the region, refreshed once per snapshot. */
 struct region *region_cache_get(const struct tick_job *job, struct state_view *view,
     struct str name);
 
-/* Returns the budgets of an object's namespace. However many objects it has, it leaves the other
- * namespaces their share of each interval. */
-struct namespace_budgets *region_namespace_budgets(const struct tick_job *job,
+/* Returns the namespace of the object `key`. However many objects it has, its budgets leave the
+ * other namespaces their share of each interval. */
+struct namespace *region_namespace(const struct tick_job *job, struct region *region,
+    struct str key);
+
+/* Returns the policy of the object `key`. It is valid until the region is refreshed again. */
+const struct scope_policy *region_object_policy(const struct tick_job *job, struct state_view *view,
     struct region *region, struct str key);
 
 /* Evicts the regions and namespaces in which the job found no object. */

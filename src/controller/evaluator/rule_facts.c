@@ -34,7 +34,7 @@ set_limit_fact(struct rule_facts *facts, enum rule_fact fact, const struct rule_
 	buf_add_c(&text, rule_kinds[match->kind].name);
 	if (rule_kinds[match->kind].type == RULE_TYPE_NUMBERS)
 		buf_printf(&text, " %g", match->value);
-	buf_printf(&text, ": %s (%s:%u)", match->reason, match->origin.file, match->origin.line);
+	buf_printf(&text, ": %s (" ORIGIN_FMT ")", match->reason, ORIGIN_ARG(match->origin));
 	if (fact == RULE_FACT_VIOLATED || fact == RULE_FACT_OVERRULED)
 		buf_printf(&text, " is overruled by %s", match->overruled_by);
 	facts->texts[fact] = take_text(&text);
@@ -78,7 +78,7 @@ add_winner(struct rule_facts *facts, const struct rule_match *winner, uint32_t d
 {
 	struct buf text = { 0 };
 
-	buf_printf(&text, "%s (%s:%u)", winner->reason, winner->origin.file, winner->origin.line);
+	buf_printf(&text, "%s (" ORIGIN_FMT ")", winner->reason, ORIGIN_ARG(winner->origin));
 	facts->texts[RULE_FACT_WINNER] = take_text(&text);
 	facts->is_decided_by_limit = (RULE_BIT(winner->kind) & RULE_LIMITS) != 0;
 	add_target_match(facts, winner, desired);
@@ -129,7 +129,7 @@ add_warning(struct rule_facts *facts, const struct rule_match *matches, size_t n
 		facts->n_omitted_warnings++;
 		return;
 	}
-	buf_printf(&location, "%s:%u", matches[0].origin.file, matches[0].origin.line);
+	buf_printf(&location, ORIGIN_FMT, ORIGIN_ARG(matches[0].origin));
 	for (size_t i = 0; i < n; i++)
 		buf_printf(&reasons, "%s%s", i == 0 ? "" : "; ", matches[i].reason);
 	if (matches[n - 1].n_omitted != 0)
@@ -154,9 +154,9 @@ add_failures(struct rule_facts *facts, const struct rule_results *results)
 
 		vec_push(&facts->failed_packages, mem_strdup(failure->origin.package));
 		if (i < FAILURES_NAMED_MAX)
-			buf_printf(&text, "%s%s fails at %s:%u: %.*s%s", i == 0 ? "" : "; ",
-			    failure->origin.package, failure->origin.file, failure->origin.line,
-			    FAILURE_TEXT_MAX, failure->text,
+			buf_printf(&text, "%s%s fails at " ORIGIN_FMT ": %.*s%s",
+			    i == 0 ? "" : "; ", failure->origin.package,
+			    ORIGIN_ARG(failure->origin), FAILURE_TEXT_MAX, failure->text,
 			    strlen(failure->text) > FAILURE_TEXT_MAX ? "..." : "");
 	}
 	qsort(facts->failed_packages.items, facts->failed_packages.n, sizeof(char *), by_name);

@@ -193,7 +193,6 @@ select_rules(const struct explain *explain, const struct policy *policy, struct 
 	return (struct rule_request){
 		.object = explain->kind == ROW_CIRCUIT ? RULE_FOR_CIRCUITS : RULE_FOR_TARGETS,
 		.kinds = ~RULE_BIT(RULE_EXEMPT),
-		.namespace = state_path_scope(explain->ref.key).space,
 		.eval = eval,
 	};
 }

@@ -138,7 +138,7 @@ explain_rule_conditions(struct arena *arena, const struct policy *policy,
 		const struct rule *rule = &set->rules.items[i];
 
 		if ((request->kinds & RULE_BIT(rule->kind)) != 0 &&
-		    (rule->objects & request->object) != 0 && rule_covers(rule, request->namespace))
+		    (rule->objects & request->object) != 0)
 			all = with_conditions(arena, all, policy, &request->eval, rule);
 	}
 	return all;

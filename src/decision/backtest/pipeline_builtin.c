@@ -4,8 +4,8 @@
 #include "decision/pipeline/series.h"
 
 struct pipeline_tester {
-	struct policy policy; /* Has no data document. */
-	char *scaling, *circuit; /* Paths of the entry point packages. */
+	struct layer *layer; /* Has no data document. */
+	const struct policy *outer; /* May be NULL. */
 	struct rego_host host;
 };
 
@@ -51,16 +51,51 @@ entry_read(struct series *s, struct value entry)
 	struct arena *arena = s->results;
 	struct rego_errors errors = { .arena = arena };
 	const char *path = NULL;
-	enum err e = entry_path(arena, s->policy.rego, s->kind_name, entry, &path, s->diag);
+	enum err e = entry_path(arena, s->layer.info.rego, s->kind_name, entry, &path, s->diag);
 
 	if (e != OK || path == NULL)
 		return e;
-	memset(s->policy.queries, 0, sizeof(s->policy.queries));
+	memset(s->layer.queries, 0, sizeof(s->layer.queries));
 	s->owns_queries = true;
-	return policy_prepare(&s->policy, path, path, &errors) == OK ?
+	return layer_prepare(&s->layer, path, path, &errors) == OK ?
 	    OK :
 	    err_set(s->diag, ERR_INVAL, "%s.entry: cannot compile a query for %s", s->kind_name,
 		path);
+}
+
+/* Returns the key of the tested object. By default, it lies in the scope of the bundle. */
+static struct str
+object_key(const struct series *s, const struct row_test_scenario *scenario)
+{
+	struct scope scope = s->layer.info.scope;
+
+	if (scenario->key.len != 0)
+		return scenario->key;
+	if (scope.region.len == 0 || scope_level(scope) == LEVEL_GLOBAL)
+		scope.region = STR("test");
+	if (scope.namespace.len == 0)
+		scope.namespace = STR("test");
+	return str_from_c(arena_printf(s->results, SCOPE_FMT "/%s/test", SCOPE_ARG(scope),
+	    s->kind == ROW_CIRCUIT ? "circuit" : "deployment"));
+}
+
+/* Puts the tested bundle under the outer layers, unless the object is not in its scope. A team
+ * could otherwise find out what the outer rules do for other teams. */
+static void
+choose_policy(struct series *s, const struct policy *outer, struct str key)
+{
+	struct scope scope = s->layer.info.scope;
+	struct layer *layers[SCOPE_LEVELS] = { NULL };
+	struct policy *policy;
+
+	if (outer != NULL && scope_contains(scope, scope_parse(key)))
+		for (int level = (int)scope_level(scope) + 1; level < SCOPE_LEVELS; level++)
+			layers[level] = outer->layers[level];
+	layers[scope_level(scope)] = &s->layer;
+	policy = policy_combine(s->results, layers);
+	if (s->owns_queries)
+		policy->scaling = policy->circuit = &s->layer;
+	s->tick.active = (struct policy_active){ .policy = policy, .activation = 1 };
 }
 
 /* Initializes the row of an object that has no decision yet. */
@@ -71,8 +106,7 @@ row_begin(struct series *s, const struct row_test_scenario *scenario, struct val
 	row_target_read(VALUE_UNDEF, &s->target);
 	row_circuit_spec_read(spec, &s->circuit.spec);
 	row_target_spec_read(spec, &s->target.spec);
-	s->circuit.key = scenario->key.len != 0 ? scenario->key : STR("test/test/circuit/test");
-	s->target.key = scenario->key.len != 0 ? scenario->key : STR("test/test/deployment/test");
+	s->circuit.key = s->target.key = object_key(s, scenario);
 	if (s->kind == ROW_CIRCUIT)
 		return series_circuit_begin(s);
 	s->desired = clamp_replicas(scenario->desired != UINT64_MAX ? scenario->desired :
@@ -82,7 +116,7 @@ row_begin(struct series *s, const struct row_test_scenario *scenario, struct val
 }
 
 static enum err
-series_begin(struct series *s, struct value target)
+series_begin(struct series *s, const struct policy *outer, struct value target)
 {
 	struct row_test_scenario scenario;
 	struct diag cause = { 0 };
@@ -94,15 +128,19 @@ series_begin(struct series *s, struct value target)
 		return e;
 	e = policy_check_test_spec(s->results, s->kind, target, &cause);
 	if (e == OK)
-		e = policy_read_settings(&s->policy, &cause);
+		e = layer_read_settings(&s->layer, &cause);
 	if (e != OK)
 		return err_set(s->diag, e, "%s: %s", s->kind_name, cause.text);
 	e = entry_read(s, scenario.entry);
-	return e == OK ? row_begin(s, &scenario, target) : e;
+	if (e != OK)
+		return e;
+	choose_policy(s, outer, object_key(s, &scenario));
+	return row_begin(s, &scenario, target);
 }
 
 static enum err
-series_run(struct series *s, const struct rego_host_call *call, struct value *ret)
+series_run(struct series *s, const struct policy *outer, const struct rego_host_call *call,
+    struct value *ret)
 {
 	struct value list = call->args[1], *results;
 	uint32_t i;
@@ -111,7 +149,7 @@ series_run(struct series *s, const struct rego_host_call *call, struct value *re
 	if (list.len > PIPELINE_SERIES_MAX)
 		return err_set(s->diag, ERR_LIMIT, "the series has %u ticks; the limit is %d",
 		    list.len, PIPELINE_SERIES_MAX);
-	e = series_begin(s, call->args[0]);
+	e = series_begin(s, outer, call->args[0]);
 	results = arena_array(s->results, list.len, sizeof(*results));
 	for (i = 0; e == OK && i < list.len; i++) {
 		if (!call->spend(call, SERIES_FUEL + s->fuel))
@@ -130,19 +168,18 @@ run(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag
 {
 	const struct pipeline_tester *tester = ctx;
 	struct series s = {
-		.results = call->arena, .policy = tester->policy, .arena = arena_new(), .diag = diag
+		.results = call->arena, .layer = *tester->layer, .arena = arena_new(), .diag = diag
 	};
 	enum err e;
 
-	s.policy.data = call->data;
-	s.tick = tick_init(NULL, 0, 0,
-	    &(struct policy_active){ .policy = &s.policy, .activation = 1 });
+	s.layer.info.data = call->data;
+	s.tick = tick_init(NULL, 0, 0, NULL);
 	s.tick.cancel = call->cancel;
 	s.tick.fuel_used = &s.fuel;
-	e = series_run(&s, call, ret);
+	e = series_run(&s, tester->outer, call, ret);
 	if (s.owns_queries)
-		policy_queries_free(&s.policy);
-	policy_free_settings(&s.policy);
+		layer_free_queries(&s.layer);
+	layer_free_settings(&s.layer);
 	arena_free(s.arena);
 	return e;
 }
@@ -157,9 +194,10 @@ pipeline_tester_new(struct rego_policy *policy, const char *scaling, const char 
 	enum err e;
 
 	rego_policy_ref(policy);
-	tester->policy.rego = policy;
+	tester->layer = layer_new(NULL);
+	tester->layer->info.rego = policy;
 	tester->host = (struct rego_host){ .pipeline = run, .ctx = tester };
-	e = policy_prepare(&tester->policy, scaling, circuit, errors);
+	e = layer_prepare(tester->layer, scaling, circuit, errors);
 	if (e == OK)
 		*ret = tester;
 	else
@@ -168,12 +206,19 @@ pipeline_tester_new(struct rego_policy *policy, const char *scaling, const char 
 }
 
 void
+pipeline_tester_set_outer(struct pipeline_tester *tester, struct scope scope,
+    const struct policy *outer)
+{
+	tester->layer->info.scope = scope_copy(tester->layer->arena, scope);
+	tester->outer = outer;
+}
+
+void
 pipeline_tester_free(struct pipeline_tester *tester)
 {
 	if (tester == NULL)
 		return;
-	policy_queries_free(&tester->policy);
-	rego_policy_unref(tester->policy.rego);
+	layer_unref(tester->layer);
 	mem_free(tester);
 }
 

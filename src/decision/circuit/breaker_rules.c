@@ -39,10 +39,10 @@ add_failures(struct arena *arena, struct rule_results *to, const struct rule_res
 	size_t n = 0;
 
 	for (size_t i = 0; i < from->failures.n; i++)
-		if (!rule_results_has_failed(to, from->failures.items[i].origin.package))
+		if (!rule_results_has_failed(to, &from->failures.items[i].origin))
 			avec_push(arena, &to->failures, from->failures.items[i]);
 	for (size_t i = 0; i < to->matches.n; i++)
-		if (!rule_results_has_failed(to, to->matches.items[i].origin.package))
+		if (!rule_results_has_failed(to, &to->matches.items[i].origin))
 			to->matches.items[n++] = to->matches.items[i];
 	to->matches.n = n;
 }
@@ -96,7 +96,7 @@ rests_on_missing_metric(const struct breaker_rules *rules, const struct rule_mat
 		}
 		if (metrics.len == known.len)
 			return false;
-		results = object_evaluate_package(rules->object, match->origin.package,
+		results = object_evaluate_package(rules->object, &match->origin,
 		    RULE_BIT(RULE_TRIP), ROW_REWRITE(arena, input, input, .metrics = metrics));
 		if (!definition_trips(&results, match->rule))
 			return true;
@@ -131,8 +131,8 @@ takes_precedence(const struct breaker_rules *rules, const struct rule_match *a,
 {
 	if (reads_metrics(rules, a) != reads_metrics(rules, b))
 		return !reads_metrics(rules, a);
-	if (a->origin.is_team != b->origin.is_team)
-		return !a->origin.is_team;
+	if (a->origin.level != b->origin.level)
+		return a->origin.level > b->origin.level;
 	return strcmp(a->reason, b->reason) < 0;
 }
 
@@ -183,12 +183,30 @@ breaker_rules_evaluate_part(struct breaker_rules *rules, const struct breaker_ru
 
 /* A breaker that a rule has opened */
 
+static enum scope_level
+outermost_trip(const struct rule_results *results, enum scope_level level)
+{
+	for (size_t i = 0; i < results->matches.n; i++)
+		if (is_effective_trip(&results->matches.items[i]))
+			level = MAX(level, results->matches.items[i].origin.level);
+	return level;
+}
+
+enum scope_level
+breaker_rules_trip_level(const struct breaker_rules *rules)
+{
+	/* The few calls of an open circuit say little, so only the stored metrics count then. */
+	return outermost_trip(rules->opened_by.matches.n != 0 ? &rules->opened_by : &rules->results,
+	    rules->trip->origin.level);
+}
+
 struct value
 breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen)
 {
 	struct value time = wire_get(frozen, "time");
 
 	return OBJECT(rules->object->arena, { "circuit", wire_get(rules->input, "circuit") },
+	    { "level", value_int(breaker_rules_trip_level(rules)) },
 	    { "metrics", wire_get(rules->input, "metrics") },
 	    { "rule", value_string_c(rules->trip->reason) },
 	    { "time", value_defined(time) ? time : wire_get(rules->input, "time") },
@@ -246,7 +264,9 @@ breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker
 		evaluate_frozen(rules, frozen);
 		in->rule.has_ended = rules->trip == NULL && !was_cancelled(&rules->results);
 		in->rule.is_replaced = rules->trip != NULL &&
-		    !has_stored_reason(rules->trip, frozen);
+		    (!has_stored_reason(rules->trip, frozen) ||
+			wire_u64_or(frozen, "level", LEVEL_REGION) !=
+			    breaker_rules_trip_level(rules));
 	}
 	in->rule.ignores_calls = rules->trip != NULL && !reads_metrics(rules, rules->trip) &&
 	    definition_trips(&rules->results, rules->trip->rule);
@@ -387,8 +407,7 @@ breaker_rules_collect(const struct breaker_rules *rules, struct rule_results *ci
 	struct arena *arena = rules->object->arena;
 
 	for (size_t i = 0; i < rules->results.failures.n; i++)
-		if (!rule_results_has_failed(circuit,
-			rules->results.failures.items[i].origin.package))
+		if (!rule_results_has_failed(circuit, &rules->results.failures.items[i].origin))
 			avec_push(arena, &circuit->failures, rules->results.failures.items[i]);
 	for (size_t i = 0; i < rules->results.matches.n; i++) {
 		struct rule_match match = rules->results.matches.items[i];
@@ -413,7 +432,7 @@ breaker_rules_call_settings(const struct breaker_rules *rules, struct value inpu
 	const char *error = evaluate_call_settings(rules->object, input, &settings);
 	const char *combined_error;
 
-	settings = settings_rules_combine(rules->object->arena, settings, &rules->results);
+	settings = settings_rules_combine(rules->object, settings, &rules->results);
 	combined_error = object_check_call_settings(rules->object, settings);
 	if (combined_error != NULL)
 		return combined_error;

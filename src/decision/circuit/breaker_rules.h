@@ -57,6 +57,10 @@ const char *breaker_rules_cause(const struct breaker_rules *rules, enum verdict_
 void breaker_rules_finish(struct breaker_rules *rules, const struct breaker *breaker,
     struct breaker_decision *decision);
 
+/* Returns the outermost level at which a `trip` matches, if `rules->trip` is set. No `exempt` of an
+ * inner layer lets a request pass. */
+enum scope_level breaker_rules_trip_level(const struct breaker_rules *rules);
+
 /* Returns what a breaker stores while `rules->trip` keeps it open. `frozen` is the stored value,
  * whose time it keeps. */
 struct value breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen);

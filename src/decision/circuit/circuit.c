@@ -356,14 +356,11 @@ build_note(const struct circuit_ctx *primary)
 		return arena_printf(object->arena, "the circuit trips above an error rate of %d%%",
 		    (int)object->error_percent);
 	if (object->tick->active.policy == NULL)
-		return object->tick->active.version == 0 ?
-		    "the built-in policy controls the circuit" :
-		    "no policy is active";
+		return "the built-in policy controls the circuit";
 	if (object->version == UINT64_MAX)
 		return "the policy now controls the circuit";
-	return object->version == object->tick->active.version ?
-	    "the policy changed the client settings" :
-	    "a different bundle version is active";
+	return object_has_new_bundles(object) ? "a different bundle version is active" :
+						"the policy changed the client settings";
 }
 
 /* Returns why the primary breaker did not open. A reason that was already
@@ -413,21 +410,20 @@ static struct value
 settings_value(struct breaker_set *set)
 {
 	struct circuit_ctx *d = &set->items[0];
-	const struct policy_active *active = &d->object.tick->active;
 	const struct value none = value_object_from(NULL, 0), before = set->row.settings;
 	struct value own = value_defined(set->entry_settings) ? set->entry_settings : before;
 	struct value result = VALUE_UNDEF, now = VALUE_UNDEF;
 	const char *error;
 
-	if (active->policy == NULL && active->version != 0)
+	if (policy_lacks_circuit_entry(d->object.tick->active.policy))
 		return VALUE_UNDEF;
 	d->settings_error = evaluate_call_settings(&d->object, build_policy_input(d), &result);
 	if (value_defined(result))
 		own = result;
 	else if (value_defined(own) && d->settings_error == NULL &&
-	    d->object.version != active->version)
+	    object_has_new_bundles(&d->object))
 		own = none;
-	now = settings_rules_combine(d->object.arena, own, &d->rules.results);
+	now = settings_rules_combine(&d->object, own, &d->rules.results);
 	error = object_check_call_settings(&d->object, now);
 	if (error != NULL) {
 		d->settings_error = error;
@@ -471,7 +467,7 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 	recorded_value = limited_by[0] == '\0' || str_eq_c(previous.limited_by, limited_by);
 	*ret_memory_only = !primary->decision.changed && recorded_value &&
 	    object->override_ended == NULL && !object_has_new_override(object) &&
-	    !override_was_removed(object) && object->version == object->tick->active.version;
+	    !override_was_removed(object) && !object_has_new_bundles(object);
 	if (!*ret_memory_only || circuit_settings_due(&set->items[0]))
 		settings = settings_value(set);
 	else if (previous.settings_error.len != 0)

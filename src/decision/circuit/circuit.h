@@ -59,6 +59,7 @@ struct pipeline_local {
 	enum policy_outcome outcome;
 	enum verdict_source source;
 	const char *rule; /* With VERDICT_RULE: the reason of the `trip`. */
+	enum scope_level rule_level; /* Likewise: the outermost level at which one matches. */
 	bool open; /* Valid with POLICY_DEFINED. */
 	double admit; /* The share of calls that the policy admits. */
 	const char *cause; /* With `open`: the metric, its value and the threshold. */

@@ -53,6 +53,7 @@ apply_trip_rules(const struct object *object, struct pipeline_local *local)
 	local->outcome = POLICY_DEFINED;
 	local->source = VERDICT_RULE;
 	local->rule = rules.trip->reason;
+	local->rule_level = breaker_rules_trip_level(&rules);
 	local->open = true;
 	local->admit = 0;
 	local->cause = rule_match_text(object->arena, rules.trip);

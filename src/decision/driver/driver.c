@@ -58,7 +58,10 @@ commit(struct driver *d, const struct row_proposed_decision *decision, struct ar
 		row = ROW_REWRITE(arena, row, object_common, .proposed = decision->proposed,
 		    .desired = d->kind == ROW_TARGET ? value_int(d->desired) : VALUE_UNDEF,
 		    .reason = value_string(decision->reason),
-		    .version = value_int((int64_t)decision->version));
+		    .version = value_int((int64_t)decision->version),
+		    .bundles = value_defined(decision->layers) ?
+			value_string_c(layers_summary(arena, decision->layers)) :
+			VALUE_NIL);
 	store_row(d, row);
 }
 

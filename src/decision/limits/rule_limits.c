@@ -22,26 +22,32 @@ name_id(struct str name)
 	return (uint32_t)policy_seed(name, 0) | 1;
 }
 
+static uint32_t
+package_id(const struct rule_origin *origin)
+{
+	return name_id(str_from_c(origin->package)) ^ ((uint32_t)origin->level << 1);
+}
+
 /* Holds for rules that cannot be evaluated */
 
 /* A package that cannot tell what it wants blocks a scale-in of the need, but no ceiling. The
- * exception is a team's ceiling that the target already exceeds. The region's package may have been
- * overruling it, so its hold then takes its place among the region's rules. */
+ * exception is an inner ceiling that the target already exceeds. The package may have been
+ * overruling it, so its hold then takes its place after that ceiling. */
 struct doubts {
-	struct scale_rule before_teams, of_region; /* Their reason is NULL if there is none. */
+	/* Each hold precedes the limits of its level. Its reason is NULL if there is none. */
+	struct scale_rule holds[SCOPE_LEVELS];
 };
 
 static void
 add_doubt(const struct target_ctx *d, struct doubts *doubts, enum scale_limit_source source,
     const struct rule_origin *origin, const char *cause)
 {
-	bool may_overrule = !origin->is_team && d->memory->overruled.is_active;
-	struct scale_rule *hold = may_overrule ? &doubts->of_region : &doubts->before_teams;
+	struct scale_rule *hold = &doubts->holds[MIN(origin->level, d->memory->overruled.level)];
 
 	if (hold->reason == NULL)
 		*hold = (struct scale_rule){ .source = source,
-			.reason = arena_printf(d->object.arena, "%s:%u: %s", origin->file,
-			    origin->line, cause) };
+			.reason = arena_printf(d->object.arena, ORIGIN_FMT ": %s",
+			    ORIGIN_ARG(*origin), cause) };
 }
 
 static bool
@@ -117,6 +123,7 @@ find_lost_metrics(struct target_ctx *d, struct doubts *doubts)
 {
 	const struct policy *policy = d->object.tick->active.policy;
 	const struct rule_set *set = policy_rule_set(policy);
+	const struct layer *entry = policy == NULL ? NULL : policy->scaling;
 	struct watched_metrics now = { 0 };
 
 	for (size_t i = 0; i < d->rules.matches.n; i++)
@@ -125,15 +132,15 @@ find_lost_metrics(struct target_ctx *d, struct doubts *doubts)
 	for (size_t i = 0; d->memory->watched.n + now.n != 0 && i < set->rules.n; i++) {
 		const struct rule *rule = &set->rules.items[i];
 
-		if (keeps_capacity(rule->kind) && rule_covers(rule, d->object.namespace))
+		if (keeps_capacity(rule->kind))
 			check_metrics(d, rule, &now, doubts);
 	}
 	/* A desired_replicas that loses its metric must not fall to a smaller default either. */
-	for (size_t i = 0; policy != NULL && i < policy->size_rules.n; i++)
+	for (size_t i = 0; entry != NULL && i < entry->size_rules.n; i++)
 		if (d->object.has_own_need)
-			watch_present(d, &policy->size_rules.items[i].metrics, &now);
+			watch_present(d, &entry->size_rules.items[i].metrics, &now);
 		else if (d->need.policy != policy)
-			check_metrics(d, &policy->size_rules.items[i], &now, doubts);
+			check_metrics(d, &entry->size_rules.items[i], &now, doubts);
 	d->memory->watched = now;
 }
 
@@ -147,17 +154,25 @@ has_floor_of(const struct target_ctx *d, uint32_t replicas)
 	return floor != NULL && floor->value >= replicas;
 }
 
-/* Returns true if `replicas` exceed a ceiling that rules can overrule: a team's or a schedule's. */
-static bool
-exceeds_early_ceiling(const struct target_ctx *d, uint32_t replicas)
+/* Returns the level just outside the outermost ceiling that `replicas` exceed and that a rule can
+ * overrule, or 0. Those are the ceilings of a schedule, a namespace, and a region under "*". */
+static enum scope_level
+find_overruling_level(const struct target_ctx *d, uint32_t replicas)
 {
+	bool has_global = policy_layer(d->object.tick->active.policy, LEVEL_GLOBAL) != NULL;
+	enum scope_level outermost = has_global ? LEVEL_GLOBAL : LEVEL_REGION;
+	enum scope_level level = LEVEL_NAMESPACE;
+
+	if (d->in.scheduled.ceiling != NULL && replicas > d->in.scheduled.max)
+		level = LEVEL_REGION;
 	for (size_t i = 0; i < d->rules.matches.n; i++) {
 		const struct rule_match *match = &d->rules.matches.items[i];
 
-		if (match->kind == RULE_AT_MOST && match->origin.is_team && replicas > match->value)
-			return true;
+		if (match->kind == RULE_AT_MOST && match->origin.level < outermost &&
+		    replicas > match->value)
+			level = MAX(level, (enum scope_level)(match->origin.level + 1));
 	}
-	return d->in.scheduled.ceiling != NULL && replicas > d->in.scheduled.max;
+	return level;
 }
 
 static void
@@ -165,8 +180,9 @@ record_overruled_ceiling(struct target_ctx *d, uint32_t decided)
 {
 	struct overruled_ceiling *overruled = &d->memory->overruled;
 
-	overruled->is_active = d->in.override == NULL && exceeds_early_ceiling(d, decided);
-	if (!overruled->is_active)
+	overruled->level = d->in.override != NULL ? LEVEL_NAMESPACE :
+						    find_overruling_level(d, decided);
+	if (overruled->level == LEVEL_NAMESPACE)
 		overruled->floor_until_ns = 0;
 	else if (has_floor_of(d, decided))
 		overruled->floor_until_ns = INT64_MAX;
@@ -205,12 +221,12 @@ static const struct limit_class {
 	{ RULE_AT_MOST, SCALE_LIMIT_AT_MOST, true },
 	{ RULE_AT_MOST, SCALE_LIMIT_AT_MOST, false },
 };
-_Static_assert(2 * (ARRAY_LEN(limit_classes) + 1) == SCALE_RULES_MAX,
-    "each of the two layers has these classes, and one hold for doubts");
+_Static_assert(SCOPE_LEVELS *(ARRAY_LEN(limit_classes) + 1) == SCALE_RULES_MAX,
+    "each layer has these classes, and one hold for doubts");
 
 /* Returns the strictest match of a class in one layer, or NULL. */
 static struct rule_match *
-strictest_match(const struct target_ctx *d, const struct limit_class *class, bool is_team)
+strictest_match(const struct target_ctx *d, const struct limit_class *class, enum scope_level level)
 {
 	bool is_ceiling = class->kind == RULE_AT_MOST;
 	struct rule_match *strictest = NULL;
@@ -218,7 +234,7 @@ strictest_match(const struct target_ctx *d, const struct limit_class *class, boo
 	for (size_t i = 0; i < d->rules.matches.n; i++) {
 		struct rule_match *match = &d->rules.matches.items[i];
 
-		if (match->kind != class->kind || match->origin.is_team != is_team)
+		if (match->kind != class->kind || match->origin.level != level)
 			continue;
 		if (is_ceiling && (target_rule_gap(d, match) != NULL) != class->lacks_metric)
 			continue;
@@ -231,14 +247,14 @@ strictest_match(const struct target_ctx *d, const struct limit_class *class, boo
 }
 
 static void
-add_layer(struct target_ctx *d, const struct scale_rule *doubt, bool is_team)
+add_layer(struct target_ctx *d, const struct scale_rule *doubt, enum scope_level level)
 {
 	struct scale_input *in = &d->in;
 
 	if (doubt->reason != NULL)
 		in->rules[in->n_rules++] = *doubt;
 	for (size_t i = 0; i < ARRAY_LEN(limit_classes); i++) {
-		struct rule_match *match = strictest_match(d, &limit_classes[i], is_team);
+		struct rule_match *match = strictest_match(d, &limit_classes[i], level);
 
 		if (match != NULL)
 			in->rules[in->n_rules++] = (struct scale_rule){
@@ -277,10 +293,10 @@ target_set_rule_limits(struct target_ctx *d)
 		add_doubt(d, &doubts, SCALE_LIMIT_FAILED_RULE, &failure->origin, failure->text);
 	}
 	find_lost_metrics(d, &doubts);
-	hold_ended_floor(d, &doubts.of_region);
+	hold_ended_floor(d, &doubts.holds[d->memory->overruled.level]);
 	d->in.n_rules = 0;
-	add_layer(d, &doubts.before_teams, true);
-	add_layer(d, &doubts.of_region, false);
+	for (int level = 0; level < SCOPE_LEVELS; level++)
+		add_layer(d, &doubts.holds[level], (enum scope_level)level);
 	disown_found_replicas(d);
 	target_raise_scheduled_max(d, scale_within_rules(&d->in, 0));
 }
@@ -318,7 +334,7 @@ find_overruler(const struct target_ctx *d, const struct rule_match *match,
 		return d->in.min_reason != NULL ? d->in.min_reason : "the minimum";
 	if (decision->desired == 1 && !d->settings.scale_to_zero)
 		return "the last replica, which only scale_to_zero can remove";
-	if (match->origin.is_team && floor != NULL && !floor->origin.is_team &&
+	if (floor != NULL && floor->origin.level > match->origin.level &&
 	    floor->value >= decision->desired)
 		return rule_match_text(d->object.arena, floor);
 	if (decision->desired > d->in.desired)
@@ -339,7 +355,7 @@ target_record_effects(struct target_ctx *d, const struct scale_decision *decisio
 		winner = decision->rule->match;
 	else if (decision->cause[0] == '\0')
 		winner = d->need.rule;
-	d->memory->winner = winner == NULL ? 0 : name_id(str_from_c(winner->origin.package));
+	d->memory->winner = winner == NULL ? 0 : package_id(&winner->origin);
 	record_overruled_ceiling(d, decision->desired);
 	for (size_t i = 0; i < d->rules.matches.n; i++) {
 		struct rule_match *match = &d->rules.matches.items[i];

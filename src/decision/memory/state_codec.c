@@ -322,7 +322,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 		add(&builder, "last", value_int(m->last));
 	add_u64(&builder, "measured", m->measured);
 	add_u64(&builder, "no_evidence", (uint64_t)m->no_evidence_ns);
-	add_u64(&builder, "overruled", m->overruled.is_active);
+	add_u64(&builder, "overruled", m->overruled.level);
 	add_u64(&builder, "overruled_until", (uint64_t)m->overruled.floor_until_ns);
 	if (m->has_own_max)
 		add(&builder, "own_max", value_int(m->own_max));
@@ -409,7 +409,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->woken_ns = get_int(map, "woken", INT64_MAX);
 	ret->measured = get_int(map, "measured", 1) != 0;
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);
-	ret->overruled.is_active = get_int(map, "overruled", 1) != 0;
+	ret->overruled.level = (enum scope_level)get_int(map, "overruled", LEVEL_GLOBAL);
 	ret->overruled.floor_until_ns = get_int(map, "overruled_until", INT64_MAX);
 	ret->has_own_max = value_object_find(map, "own_max") != NULL;
 	ret->own_max = (uint32_t)get_int(map, "own_max", SCALE_REPLICAS_MAX);

@@ -65,8 +65,8 @@ try_size(const struct target_ctx *d, const struct policy *policy, struct value i
 static bool
 builds_on_default(const struct policy *policy)
 {
-	for (size_t i = 0; i < policy->size_rules.n; i++)
-		if (policy->size_rules.items[i].metrics.reads_capacity)
+	for (size_t i = 0; i < policy->scaling->size_rules.n; i++)
+		if (policy->scaling->size_rules.items[i].metrics.reads_capacity)
 			return true;
 	return false;
 }
@@ -135,7 +135,7 @@ struct scale_proposal
 target_need_for(const struct target_ctx *d, struct value input)
 {
 	const struct rule_match *needs = NULL;
-	const char *package = "";
+	const struct rule_origin *package = NULL;
 	struct scale_proposal size;
 
 	/* The matches of a package are adjacent. */
@@ -143,9 +143,10 @@ target_need_for(const struct target_ctx *d, struct value input)
 		const struct rule_match *match = &d->rules.matches.items[i];
 		struct rule_results results;
 
-		if (match->kind != RULE_NEEDS || strcmp(match->origin.package, package) == 0)
+		if (match->kind != RULE_NEEDS ||
+		    (package != NULL && rule_origin_same_package(&match->origin, package)))
 			continue;
-		package = match->origin.package;
+		package = &match->origin;
 		results = object_evaluate_package(&d->object, package, RULE_BIT(RULE_NEEDS), input);
 		match = rule_results_highest(&results, RULE_NEEDS);
 		if (match != NULL && (needs == NULL || match->value > needs->value))

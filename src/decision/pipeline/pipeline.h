@@ -84,6 +84,12 @@ struct pipeline_tester;
 MUST_CHECK enum err pipeline_tester_new(struct rego_policy *policy, const char *scaling,
     const char *circuit, struct pipeline_tester **ret, struct rego_errors *errors);
 
+/* Makes the tested bundle that of `scope`, before the first test. It then runs under those layers
+ * of `outer` that are outer to it, for objects within the scope, and the default key lies there.
+ * The tester borrows `outer`, which may be NULL. */
+void pipeline_tester_set_outer(struct pipeline_tester *tester, struct scope scope,
+    const struct policy *outer);
+
 /* Frees a tester; `tester` may be NULL. */
 void pipeline_tester_free(struct pipeline_tester *tester);
 /* Returns the host functions for rego_eval. The policy must have been compiled

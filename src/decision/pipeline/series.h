@@ -20,8 +20,8 @@ struct series_rate { /* The request rate in one tick's input. */
 
 struct series {
 	struct arena *results; /* Owns the results of ticks. */
-	struct policy policy; /* Of a Rego test; `tick` points to it. */
-	bool owns_queries; /* The queries of `policy` must be freed. */
+	struct layer layer; /* Of a Rego test; the policy of `tick` points to it. */
+	bool owns_queries; /* The test has named an entry point, whose queries must be freed. */
 	struct tick tick;
 	enum row_object kind;
 	const char *kind_name; /* `kind` as text. */

@@ -437,7 +437,7 @@ result_reason(const struct circuit_tick *t, const struct breaker_decision *decis
 		return t->object.text;
 	if (decision->changed || t->rules.results.failures.n == 0)
 		return decision->reason;
-	return arena_printf(t->s->arena, "%s:%u: %s", failure->origin.file, failure->origin.line,
+	return arena_printf(t->s->arena, ORIGIN_FMT ": %s", ORIGIN_ARG(failure->origin),
 	    failure->text);
 }
 

@@ -17,7 +17,7 @@ struct entry { /* A package that the manifest can name. */
 struct bundle_check {
 	struct analysis analysis;
 	struct entry entries[ENTRY__COUNT];
-	bool has_rules; /* Regent evaluates a rule under `rules` or `teams`. */
+	bool has_rules; /* Regent evaluates a rule under `rules`. */
 };
 
 /* Names that authors expect to have an effect, and the rules that have it. */
@@ -48,9 +48,7 @@ find_kind(struct str name)
 static bool
 is_composable(const struct definition *d)
 {
-	struct str namespace;
-
-	return rule_module_scope(d->ast->module, &namespace);
+	return rule_module_is_composable(d->ast->module);
 }
 
 static bool
@@ -107,7 +105,7 @@ no_effect(struct analysis *a, const struct definition *d, const char *hint)
 		hint };
 }
 
-/* Judges a rule under `rules` or `teams` that neither Regent nor a policy uses. */
+/* Judges a rule under `rules` that neither Regent nor a policy uses. */
 static void
 check_unused_composable(struct bundle_check *c, const struct definition *d)
 {
@@ -133,7 +131,10 @@ check_unused_composable(struct bundle_check *c, const struct definition *d)
 	analysis_refuse(a, no_effect(a, d, buf_move(a->arena, &names).p));
 }
 
-#define MOVE_HINT "move it to a package rules.NAME or teams.NAMESPACE"
+#define MOVE_HINT "move it to a package rules.NAME"
+#define TEAM_HINT \
+	"a team's rules are a bundle of their own: " MOVE_HINT \
+	", and push that with `regent bundle push --region REGION --namespace NAMESPACE`"
 
 /* Judges such a rule in the package of an entry point. */
 static void
@@ -165,12 +166,14 @@ check_unused_elsewhere(struct bundle_check *c, const struct definition *d)
 	struct str root = policy_ref_part(package, 1), name = d->name->word;
 	const struct rule_kind_info *kind = find_kind(name);
 
-	if (kind != NULL && (head->contains || head->ref->list.n > 1)) {
+	if (kind != NULL && str_eq_c(root, "teams")) {
+		analysis_refuse(a, no_effect(a, d, TEAM_HINT));
+	} else if (kind != NULL && (head->contains || head->ref->list.n > 1)) {
 		bool is_common = kind == &rule_kinds[RULE_WARN] ||
 		    kind == &rule_kinds[RULE_EXEMPT] || kind == &rule_kinds[RULE_NEEDS] ||
 		    kind == &rule_kinds[RULE_SETTINGS];
 
-		if (!is_common || is_typo(root, "rules") || is_typo(root, "teams"))
+		if (!is_common || is_typo(root, "rules"))
 			analysis_refuse(a, no_effect(a, d, MOVE_HINT));
 		else if (!a->options.may_be_foreign || c->has_rules)
 			analysis_warn(a, no_effect(a, d, MOVE_HINT));
@@ -520,9 +523,8 @@ check_entries(struct bundle_check *c)
 		return;
 	analysis_refuse(a,
 	    (struct finding){ NULL, "the bundle has no entry point",
-		arena_printf(a->arena,
-		    "add a rule in a package rules.NAME, teams.NAMESPACE, %s or %s", scaling->name,
-		    circuit->name) });
+		arena_printf(a->arena, "add a rule in a package rules.NAME, %s or %s",
+		    scaling->name, circuit->name) });
 }
 
 /* Warns of rules that do less than they appear to. */

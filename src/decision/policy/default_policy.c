@@ -1,5 +1,5 @@
 /* Compiles the built-in scaling policy once per process, and selects it for
- * regions without a scaling policy of their own. */
+ * objects whose bundles have no scaling policy. */
 #include "decision/policy/internal.h"
 
 #include <pthread.h>
@@ -33,7 +33,7 @@ policy_default(void)
 const struct policy *
 policy_for_scaling(const struct policy_active *active)
 {
-	if (active->policy == NULL ? active->version != 0 : active->policy->has_scaling)
+	if (policy_scaling_layer(active->policy) != NULL)
 		return active->policy;
 	return policy_default();
 }

@@ -2,6 +2,8 @@
  * policy. Unless stated otherwise, results are allocated in the object's arena. */
 #pragma once
 
+#include <stdatomic.h>
+
 #include "api/wire/wire.h"
 #include "decision/policy/tick.h"
 
@@ -52,31 +54,84 @@ bool policy_ref_starts_with(const struct ast_list *ref, const struct ast_list *p
 struct rule_metrics rule_metrics_find(struct arena *arena, const struct rego_policy *rego,
     size_t rego_index);
 
-struct policy {
-	struct arena *arena; /* Owns `data`. */
-	const char *scaling, *circuit; /* Entry point packages. */
-	const char *request; /* That of the per-request rules; NULL in tests. */
-	struct rego_policy *rego;
+/* Layers (layer.c) */
+
+struct document { /* The parsed content of a document, which layers share. */
+	atomic_uint refs;
+	struct arena *arena; /* Owns this struct. */
+	struct str sha256;
+	struct value value;
+};
+
+/* Drops a reference, and frees the document with the last one. */
+void document_unref(struct document *document);
+
+/* A compiled bundle. Once a policy has it, it is immutable. */
+struct layer {
+	struct policy_layer info;
+	atomic_uint refs;
+	struct arena *arena; /* Owns this struct, and the data apart from the documents. */
+	VEC(struct document *) documents; /* It holds a reference to each. */
 	struct rego_query *queries[QUERY__COUNT];
 	struct rule_set rule_set;
-	struct value data;
-	struct rego_precomputed
-	    *precomputed; /* Results that depend only on `data`; NULL in tests. */
-	/* Map keys to the setting layers of data.regent.targets and
-	 * data.regent.circuits. */
+	/* Map keys to the setting layers of data.regent.targets and data.regent.circuits. */
 	struct map targets, circuits;
-	bool has_scaling; /* The entry point for targets exists. */
+	bool has_scaling, has_circuit, has_request; /* The entry points that exist. */
 	VEC(struct rule) size_rules; /* The origin and the metrics of each `desired_replicas`. */
 	struct circuit_rules rules;
-	bool has_settings; /* A rule `settings` for clients exists, in any package. */
+	bool has_settings; /* The entry point for circuits has a rule `settings`. */
 	bool has_rollout_rules; /* A rule data.regent.rollout.deny exists. */
 };
+
+/* Returns a layer with one reference, and as yet without a bundle. `source` is NULL outside a
+ * cluster, where the layer is like that of a region. */
+struct layer *layer_new(const struct catalog_bundle *source);
+
+/* Compiles `bundle` into a new layer, which then does not reference it. `external` may be
+ * undefined, and must outlive the layer. Fails like policy_new(). */
+MUST_CHECK enum err layer_compile(struct layer *layer, const struct bundle *bundle,
+    struct value external, struct rego_errors *errors, struct diag *diag);
+
+/* Drops a reference, and frees the layer with the last one. Accepts NULL. */
+void layer_unref(struct layer *layer);
+
+/* The steps of layer_compile(), for tests in Rego, which supply their own modules and data. */
+
+/* Parses data.regent into the setting layers. Returns ERR_INVAL with the path of a bad value. */
+MUST_CHECK enum err layer_read_settings(struct layer *layer, struct diag *diag);
+void layer_free_settings(struct layer *layer);
+
+/* Compiles the queries for the given entry points. Compile errors are added to `errors`. */
+MUST_CHECK enum err layer_prepare(struct layer *layer, const char *scaling, const char *circuit,
+    struct rego_errors *errors);
+void layer_free_queries(struct layer *layer);
+
+/* Policies (policy.c) */
+
+struct policy {
+	struct arena *arena; /* Owns this struct. */
+	struct layer *layers[SCOPE_LEVELS]; /* NULL for a scope without a bundle. */
+	const struct layer *scaling, *circuit, *request; /* As from policy_scaling_layer(). */
+	struct rule_set rule_set; /* Of all layers. */
+	bool has_settings; /* A rule `settings` for clients exists, in any package. */
+	/* What a decision records. Outside a cluster, they are undefined and empty. */
+	struct value recorded_layers, activations;
+	struct str summary;
+};
+
+/* Combines layers into a policy in `arena`, which takes no reference to them. */
+struct policy *policy_combine(struct arena *arena, struct layer *const layers[SCOPE_LEVELS]);
+
+/* Returns true if the entry point for circuits is in a layer that could not be loaded. */
+bool policy_lacks_circuit_entry(const struct policy *policy);
+
+struct object;
 
 /* Call settings from several packages (settings_rules.c) */
 
 /* Merges the valid settings of the entry point, which may be undefined, with those of the
  * matches in `results`. Returns undefined if there are none. */
-struct value settings_rules_combine(struct arena *arena, struct value of_entry_point,
+struct value settings_rules_combine(const struct object *object, struct value of_entry_point,
     const struct rule_results *results);
 
 /* Comparing settings (setting_diff.c) */
@@ -123,6 +178,7 @@ struct object {
 	struct value tracked; /* The result of scaling_spec_tracked(). */
 	struct str service;
 	uint64_t revision, version;
+	struct str bundles;
 	const struct row_change *changed;
 	const struct row_last_decision *decided;
 	const struct row_override *override; /* The stop, or else the active override, or NULL. */
@@ -163,6 +219,9 @@ void object_fini(struct object *object);
 /* Returns the tick's time in seconds since the epoch. */
 int64_t object_tick_s(const struct object *object);
 
+/* Returns true if other bundles, or other versions, made the last recorded decision. */
+bool object_has_new_bundles(const struct object *object);
+
 /* Returns true if an operator set an override since the last decision. */
 bool object_has_new_override(const struct object *object);
 /* Describes the active override: user, expiry and note. */
@@ -171,20 +230,6 @@ const char *object_override_text(const struct object *object);
 /* Records why an evaluation gave no result. Only the first failure is kept. */
 void object_fail(struct object *object, enum tick_failure failure, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
-
-/* Parses data.regent into the policy's setting layers. Returns ERR_INVAL with
- * the path of a bad value. */
-MUST_CHECK enum err policy_read_settings(struct policy *policy, struct diag *diag);
-
-/* Frees the policy's setting layers. */
-void policy_free_settings(struct policy *policy);
-/* Compiles the queries for the given entry points. Compile errors are added to
- * `errors`. */
-MUST_CHECK enum err policy_prepare(struct policy *policy, const char *scaling, const char *circuit,
-    struct rego_errors *errors);
-
-/* Frees the compiled queries. */
-void policy_queries_free(struct policy *policy);
 
 /* Computes a target's settings from all layers. If the spec's settings are
  * invalid, it records TICK_BAD_SPEC and uses the bundle's. */
@@ -206,12 +251,12 @@ struct value object_row(struct object *object, bool memory_only,
  * the results, and is no failure of the object. */
 struct rule_results object_evaluate_rules(const struct object *object, unsigned kinds,
     struct value input);
-/* Works like object_evaluate_rules(), for only one package unless `package` is NULL. */
-struct rule_results object_evaluate_package(const struct object *object, const char *package,
-    unsigned kinds, struct value input);
+/* Works like object_evaluate_rules(), for only the package of `origin` unless that is NULL. */
+struct rule_results object_evaluate_package(const struct object *object,
+    const struct rule_origin *origin, unsigned kinds, struct value input);
 
 /* Returns the `desired_replicas` of `policy`. Records a failure if the result is unusable, or if
- * `policy` is NULL because the active bundle does not compile. */
+ * the entry point's bundle could not be loaded. */
 struct scale_proposal evaluate_size(struct object *object, const struct policy *policy,
     struct value input);
 /* Returns the string or the strings of a rule, such as `reasons`, joined into one line, or "". */

@@ -1,4 +1,7 @@
-/* A region's compiled policy, and the settings of its objects.
+/* The policy of an object, and its settings.
+ *
+ * A policy has up to three layers: the bundles of "*", of the object's region and of its namespace
+ * (policy_cache.h). The rules of all layers apply together, and an entry point comes from one.
  *
  * Most policies consist of composable rules (rules.h). The entry points replace a part of the
  * default behavior instead. For a target, E.desired_replicas of the entry point E is the need,
@@ -20,9 +23,10 @@
  *
  * Settings are layered, with later layers taking precedence:
  * 1. The defaults in decision/settings/settings.def.
- * 2. The bundle's data.regent.targets["*"] or data.regent.circuits["*"].
- * 3. Its entries for NAMESPACE/KIND/NAME, then REGION/NAMESPACE/KIND/NAME.
- * 4. The spec's `settings`.
+ * 2. For each bundle, from the outermost to the innermost: its data.regent.targets["*"] or
+ *    data.regent.circuits["*"], then its entries for NAMESPACE/KIND/NAME, and then those for
+ *    REGION/NAMESPACE/KIND/NAME.
+ * 3. The spec's `settings`.
  *
  * A group (scale_up, scale_down) is merged field by field, and a list is replaced as a whole.
  * policy_new() rejects a bundle with invalid settings. */
@@ -43,13 +47,13 @@ enum {
 };
 #define POLICY_FUEL UINT64_C(20000000) /* Steps per evaluation. */
 
-/* A region's policy */
+/* Policies */
 
 /* A compiled policy. It is immutable, can be shared by threads, and does not
  * reference its bundle. */
 struct policy;
 
-/* Compiles a bundle into a policy, which the caller frees. Returns ERR_SYNTAX
+/* Compiles a bundle outside a cluster into a policy, which the caller frees. Returns ERR_SYNTAX
  * with `errors`, whose arena the caller provides, or ERR_INVAL with `diag` for
  * invalid settings. */
 MUST_CHECK enum err policy_new(const struct bundle *bundle, struct policy **ret,
@@ -84,6 +88,9 @@ const struct policy_layer *policy_scaling_layer(const struct policy *policy);
 const struct policy_layer *policy_circuit_layer(const struct policy *policy);
 const struct policy_layer *policy_request_layer(const struct policy *policy);
 
+/* Returns true if two policies of one cache, which may be NULL, are interchangeable. */
+bool policy_has_same_layers(const struct policy *a, const struct policy *b);
+
 /* Returns the layers as a decision records them (api/row/layer.def), or undefined. The policy owns
  * the result. `policy` may be NULL. */
 struct value policy_recorded_layers(const struct policy *policy);
@@ -91,7 +98,7 @@ struct value policy_recorded_layers(const struct policy *policy);
 /* Returns the compiled modules, which the policy owns. */
 struct rego_policy *policy_rego(const struct policy *policy);
 
-/* Returns the composable rules, which the policy owns. The set is empty if `policy` is NULL. */
+/* Returns the rules of all layers, which the policy owns. The set is empty if `policy` is NULL. */
 const struct rule_set *policy_rule_set(const struct policy *policy);
 
 /* Returns the data document, which the policy owns. */
@@ -117,10 +124,10 @@ MUST_CHECK enum err policy_check_test_spec(struct arena *arena, enum row_object 
 /* Returns the random seed for evaluating an object at a tick. */
 uint64_t policy_seed(struct str key, int64_t tick_ns);
 
-/* A region's active policy. */
+/* The policy that decides for an object. */
 struct policy_active {
 	const struct policy *policy; /* NULL if no bundle is active. */
-	uint64_t version, activation; /* From the row of the active bundle; 0 = none. */
+	uint64_t version, activation; /* As from policy_as_active(); 0 = none. */
 	const char *external; /* Digest of data.external; NULL or "" = none. */
 };
 
@@ -132,19 +139,19 @@ struct policy_active policy_as_active(const struct policy *policy);
 const struct policy *policy_default(void);
 
 /* Returns the policy that is asked first for a target's size: the active one, or the built-in one
- * if there is no bundle or it has no entry point for targets. Returns NULL if a version is active
- * but did not compile. */
+ * if there is no bundle or it has no entry point for targets. */
 const struct policy *policy_for_scaling(const struct policy_active *active);
 
 /* Returns true if the policy has any rule for circuits. */
 bool policy_has_circuits(const struct policy *policy);
 /* Returns true if those rules give a verdict, which replaces the built-in one where it is
- * defined. */
+ * defined. `policy` may be NULL. */
 bool policy_has_verdict(const struct policy *policy);
-/* Finds an `exempt` rule that matches a request to a circuit of `namespace`, and sets *ret_reason
- * to its reason in `arena`, or to NULL. A package with any failing rule for circuits exempts
- * nothing. Without a match, returns the error of such a package. */
-MUST_CHECK enum err policy_find_exemption(const struct policy *policy, struct str namespace,
+/* Finds an `exempt` rule that matches a request, in the layers from `least_level` outward, and sets
+ * *ret_reason to its reason in `arena`, or to NULL. Each layer supplies its own data. A package with
+ * any failing rule for circuits exempts nothing. Without a match, returns the error of such a
+ * package. `policy` may be NULL. */
+MUST_CHECK enum err policy_find_exemption(const struct policy *policy, enum scope_level least_level,
     const struct rego_eval *eval, struct arena *arena, const char **ret_reason, struct diag *diag);
 /* Returns true if `deny`, the value of that rule, is true or a set with any message. */
 bool policy_denies(struct value deny);
@@ -182,7 +189,7 @@ enum { ROLLOUT_TICKS_MIN = 3 }; /* Minimum ticks for a verdict. */
 /* Encodes `sums` as a value in `arena`. */
 struct value policy_comparison_value(struct arena *arena,
     const struct row_rollout_comparison *sums);
-/* Returns why data.regent.rollout.deny of the active `policy`, which may be NULL, stops
+/* Returns why data.regent.rollout.deny in a layer of `policy`, which may be NULL, stops
  * the rollout, in `arena`. Returns NULL if it does not. */
 const char *policy_check_rollout(const struct policy *policy, const struct row_rollout *rollout,
     int64_t tick_ns, struct arena *arena);

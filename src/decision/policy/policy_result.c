@@ -39,14 +39,15 @@ record_failure(struct object *object, enum err e, const struct rego_errors *erro
 	buf_fini(&text);
 }
 
+/* `layer` is NULL for composable rules, each of which gets the data of its own. */
 static struct rego_eval
-eval_options(const struct object *object, const struct policy *policy, struct value input)
+eval_options(const struct object *object, const struct layer *layer, struct value input)
 {
 	const struct tick *tick = object->tick;
 
 	return (struct rego_eval){ .input = input,
-		.data = policy->data,
-		.precomputed = policy->precomputed,
+		.data = layer == NULL ? VALUE_UNDEF : layer->info.data,
+		.precomputed = layer == NULL ? NULL : layer->info.precomputed,
 		.now_ns = tick->tick_ns,
 		.seed = policy_seed(object->key, tick->tick_ns),
 		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : POLICY_FUEL,
@@ -58,54 +59,64 @@ eval_options(const struct object *object, const struct policy *policy, struct va
 /* Evaluates one query. The result may be undefined, and is valid until the next
  * query. Returns false after recording a failure. */
 static bool
-run_policy_query(struct object *object, const struct policy *policy, enum query query,
+run_layer_query(struct object *object, const struct layer *layer, enum query query,
     struct value input, struct value *ret)
 {
-	const struct tick *tick = object->tick;
 	struct rego_eval eval;
 	struct rego_errors errors = { .arena = object->scratch };
 	enum err e;
 
-	if (policy == NULL) {
-		object_fail(object, TICK_NO_POLICY,
-		    tick->active.version != 0 ? "the active bundle does not compile" :
-						"no bundle is active in the region");
+	if (layer == NULL) {
+		*ret = VALUE_UNDEF;
+		return true;
+	}
+	if (layer->info.error != NULL) {
+		object_fail(object, TICK_NO_POLICY, "the active bundle of %s cannot be loaded",
+		    layer->info.name);
 		return false;
 	}
-	eval = eval_options(object, policy, input);
+	eval = eval_options(object, layer, input);
 	object->query = query;
 	arena_reset(object->scratch);
-	e = rego_eval_value(policy->queries[query], &eval, object->scratch, ret, &errors);
+	e = rego_eval_value(layer->queries[query], &eval, object->scratch, ret, &errors);
 	if (e == OK)
 		return true;
 	record_failure(object, e, &errors);
 	return false;
 }
 
-/* Evaluates a query of the active bundle, like run_policy_query(). */
+/* Returns the layer with the entry point for circuits, or NULL. */
+static const struct layer *
+circuit_layer(const struct object *object)
+{
+	const struct policy *policy = object->tick->active.policy;
+
+	return policy == NULL ? NULL : policy->circuit;
+}
+
+/* Evaluates a query of the entry point for circuits, like run_layer_query(). */
 static bool
 run_query(struct object *object, enum query query, struct value input, struct value *ret)
 {
-	return run_policy_query(object, object->tick->active.policy, query, input, ret);
+	return run_layer_query(object, circuit_layer(object), query, input, ret);
 }
 
 /* Composable rules */
 
 struct rule_results
-object_evaluate_package(const struct object *object, const char *package, unsigned kinds,
-    struct value input)
+object_evaluate_package(const struct object *object, const struct rule_origin *origin,
+    unsigned kinds, struct value input)
 {
 	const struct policy *policy = object->tick->active.policy;
 	struct rule_results results = { 0 };
 
-	if (policy != NULL && (policy->rule_set.kinds & kinds) != 0)
+	if (policy != NULL)
 		rules_evaluate(&policy->rule_set,
 		    &(struct rule_request){
 			.object = object->target != NULL ? RULE_FOR_TARGETS : RULE_FOR_CIRCUITS,
 			.kinds = kinds,
-			.namespace = object->namespace,
-			.package = package,
-			.eval = eval_options(object, policy, input),
+			.package = origin,
+			.eval = eval_options(object, NULL, input),
 			.scratch = object->scratch },
 		    object->arena, &results);
 	return results;
@@ -146,7 +157,7 @@ evaluate_size(struct object *object, const struct policy *policy, struct value i
 	struct value v;
 	uint32_t n;
 
-	if (run_policy_query(object, policy, QUERY_DESIRED, input, &v)) {
+	if (run_layer_query(object, policy->scaling, QUERY_DESIRED, input, &v)) {
 		if (!value_defined(v))
 			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 		if (read_replicas(object, v, &n))
@@ -166,7 +177,7 @@ evaluate_text(struct object *object, const struct policy *policy, enum query que
 	struct value v;
 	uint32_t i, n = 0;
 
-	if (!run_policy_query(object, policy, query, input, &v))
+	if (!run_layer_query(object, policy->scaling, query, input, &v))
 		return "";
 	if (v.tag == VALUE_STRING)
 		return one_line(object->arena, value_str(v));
@@ -248,7 +259,7 @@ evaluate_open(struct object *object, struct value input, bool *ret_open)
 		return read_decision(object, v, ret_open);
 	if (!run_query(object, QUERY_OPEN, input, &v))
 		return POLICY_FAILED;
-	if (!value_defined(v) && object->tick->active.policy->rules.allow_decides)
+	if (!value_defined(v) && circuit_layer(object)->rules.allow_decides)
 		return evaluate_allow(object, input, ret_open);
 	if (!value_defined(v))
 		return POLICY_UNDEFINED;
@@ -274,10 +285,10 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 static bool
 uses_rego(const struct object *object)
 {
-	const struct policy_active *active = &object->tick->active;
+	const struct policy *policy = object->tick->active.policy;
 
 	return object->error_percent == 0 &&
-	    (active->policy == NULL ? active->version != 0 : policy_has_verdict(active->policy));
+	    (policy_has_verdict(policy) || policy_lacks_circuit_entry(policy));
 }
 
 /* The built-in circuit policy: `error_percent`, or else the thresholds of the policy
@@ -314,13 +325,12 @@ evaluate_default(struct object *object, struct value input, bool *ret_open,
 static enum policy_outcome
 evaluate_written(struct object *object, struct value input, struct breaker_verdict *ret)
 {
-	const struct policy *policy = object->tick->active.policy;
 	struct value v = VALUE_UNDEF;
 
 	*ret = (struct breaker_verdict){ .source = VERDICT_POLICY };
 	if (!uses_rego(object))
 		return POLICY_UNDEFINED;
-	if (policy != NULL && policy->rules.has_admit && !run_query(object, QUERY_ADMIT, input, &v))
+	if (circuit_layer(object)->rules.has_admit && !run_query(object, QUERY_ADMIT, input, &v))
 		return POLICY_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
 				  evaluate_open(object, input, &ret->open);
@@ -377,7 +387,7 @@ static size_t
 find_comparisons(const struct object *object, struct value input,
     struct rego_comparison found[COMPARISONS_MAX])
 {
-	const struct policy *policy = object->tick->active.policy;
+	const struct layer *layer = circuit_layer(object);
 	struct rego_eval eval;
 	struct object scratch = *object;
 	struct breaker_verdict verdict;
@@ -388,8 +398,8 @@ find_comparisons(const struct object *object, struct value input,
 	if (outcome != POLICY_DEFINED)
 		return outcome == POLICY_UNDEFINED ? 1 : 0;
 	/* The last rule that an evaluation reads gives the verdict. */
-	eval = eval_options(object, policy, input);
-	return rego_explain_comparisons(policy->queries[scratch.query], &eval, found,
+	eval = eval_options(object, layer, input);
+	return rego_explain_comparisons(layer->queries[scratch.query], &eval, found,
 	    COMPARISONS_MAX);
 }
 
@@ -452,16 +462,22 @@ evaluate_circuit_cause(const struct object *object, struct value input, const ch
 static const char *
 locate_settings_error(const struct object *object, const char *text)
 {
-	const struct policy *policy = object->tick->active.policy;
+	const struct policy_layer *layer = policy_circuit_layer(object->tick->active.policy);
 
-	for (size_t i = 0; policy->circuit != NULL && i < rego_policy_n_rules(policy->rego); i++) {
-		struct rego_rule_info rule = rego_policy_rule(policy->rego, i);
+	if (layer == NULL || layer->error != NULL || layer->circuit == NULL)
+		return text;
+	for (size_t i = 0; i < rego_policy_n_rules(layer->rego); i++) {
+		struct rego_rule_info rule = rego_policy_rule(layer->rego, i);
+		const struct rule_origin origin = {
+			.file = rule.file, .line = rule.row, .scope = layer->name
+		};
 		const struct ast_term *name =
-		    rego_policy_rule_ast(policy->rego, i)->head.ref->list.items[0];
+		    rego_policy_rule_ast(layer->rego, i)->head.ref->list.items[0];
 
-		if (strcmp(rule.package, policy->circuit) == 0 && name->kind == TERM_VAR &&
+		if (strcmp(rule.package, layer->circuit) == 0 && name->kind == TERM_VAR &&
 		    str_eq_c(name->var, "settings"))
-			return arena_printf(object->arena, "%s:%u: %s", rule.file, rule.row, text);
+			return arena_printf(object->arena, ORIGIN_FMT ": %s", ORIGIN_ARG(origin),
+			    text);
 	}
 	return text;
 }
@@ -495,7 +511,7 @@ evaluate_call_settings(const struct object *object, struct value input, struct v
 	const char *error;
 
 	scratch.failure = TICK_OK;
-	if (object->tick->active.policy != NULL && !run_query(&scratch, QUERY_SETTINGS, input, &v))
+	if (!run_query(&scratch, QUERY_SETTINGS, input, &v))
 		return scratch.text;
 	error = object_check_call_settings(object, v);
 	if (error != NULL)

@@ -23,11 +23,11 @@ policy_comparison_value(struct arena *arena, const struct row_rollout_comparison
 
 /* Evaluates the `deny` rule, whose input is the whole rollout. */
 static const char *
-check_deny_rule(const struct policy *policy, const struct row_rollout *rollout, int64_t tick_ns,
+check_deny_rule(const struct layer *layer, const struct row_rollout *rollout, int64_t tick_ns,
     struct arena *arena)
 {
-	const struct rego_eval eval = { .data = policy->data,
-		.precomputed = policy->precomputed,
+	const struct rego_eval eval = { .data = layer->info.data,
+		.precomputed = layer->info.precomputed,
 		.now_ns = tick_ns,
 		.limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },
 		.input = ROW_REWRITE(arena, rollout->raw, rollout,
@@ -37,7 +37,7 @@ check_deny_rule(const struct policy *policy, const struct row_rollout *rollout, 
 	struct value deny = VALUE_UNDEF;
 	const char *line;
 
-	if (rego_eval_value(policy->queries[QUERY_ROLLOUT], &eval, errors.arena, &deny, &errors) !=
+	if (rego_eval_value(layer->queries[QUERY_ROLLOUT], &eval, errors.arena, &deny, &errors) !=
 	    OK) {
 		buf_add_c(&text, POLICY_ROLLOUT " failed: ");
 		rego_errors_format(&errors, &text);
@@ -60,8 +60,12 @@ const char *
 policy_check_rollout(const struct policy *policy, const struct row_rollout *rollout,
     int64_t tick_ns, struct arena *arena)
 {
-	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN || policy == NULL ||
-	    !policy->has_rollout_rules)
+	const char *reason = NULL;
+
+	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN || policy == NULL)
 		return NULL;
-	return check_deny_rule(policy, rollout, tick_ns, arena);
+	for (int level = LEVEL_GLOBAL; reason == NULL && level >= 0; level--)
+		if (policy->layers[level] != NULL && policy->layers[level]->has_rollout_rules)
+			reason = check_deny_rule(policy->layers[level], rollout, tick_ns, arena);
+	return reason;
 }

@@ -10,19 +10,11 @@ const struct rule_kind_info rule_kinds[RULE__COUNT] = {
 };
 
 bool
-rule_module_scope(const struct ast_module *module, struct str *ret_namespace)
+rule_module_is_composable(const struct ast_module *module)
 {
 	const struct ast_list *package = &module->package->list; /* It begins with `data`. */
-	struct str root = policy_ref_part(package, 1);
 
-	if (str_eq_c(root, "rules")) {
-		*ret_namespace = STR("");
-		return true;
-	}
-	if (!str_eq_c(root, "teams") || package->n < 3 || policy_ref_part(package, 2).len == 0)
-		return false;
-	*ret_namespace = policy_ref_part(package, 2);
-	return true;
+	return str_eq_c(policy_ref_part(package, 1), "rules");
 }
 
 static bool
@@ -91,7 +83,7 @@ add_rule(struct rule_set *set, struct rego_policy *rego, size_t i, struct rego_e
 	struct rule rule = { .rego_index = i };
 	enum err e;
 
-	if (!rule_module_scope(ast->module, &rule.namespace) || !find_kind(ast, &rule.kind))
+	if (!rule_module_is_composable(ast->module) || !find_kind(ast, &rule.kind))
 		return OK;
 	if (set->rules.n == RULES_MAX) {
 		rego_error_add(errors, REGO_COMPILE, &ast->loc,
@@ -103,7 +95,8 @@ add_rule(struct rule_set *set, struct rego_policy *rego, size_t i, struct rego_e
 	rule.origin = (struct rule_origin){ .package = info.package + strlen("data."),
 		.file = info.file,
 		.line = info.row,
-		.is_team = rule.namespace.len != 0 };
+		.level = LEVEL_REGION,
+		.scope = "" };
 	rule.reason = constant_reason(&ast->head);
 	rule.metrics = rule_metrics_find(set->arena, rego, i);
 	e = prepare_queries(set, rego, &rule, errors);
@@ -143,37 +136,46 @@ assign_warnings(struct rule_set *set, const struct rego_policy *rego)
 	analysis_fini(&analysis);
 }
 
-static void
-count_packages(struct rule_set *set, const struct rego_policy *rego)
+static size_t
+count_packages(const struct rego_policy *rego)
 {
-	struct map counted = { 0 };
+	struct map packages = { 0 };
+	size_t n;
 
-	for (size_t i = 0; i < rego_policy_n_rules(rego); i++) {
-		struct str package = str_from_c(rego_policy_rule(rego, i).package), namespace;
-		size_t *n;
-
-		if (!rule_module_scope(rego_policy_rule_ast(rego, i)->module, &namespace) ||
-		    map_put(&counted, package, set) != NULL)
-			continue;
-		n = map_get(&set->n_packages, namespace);
-		if (n == NULL) {
-			n = arena_zalloc(set->arena, sizeof(*n));
-			map_put(&set->n_packages, namespace, n);
-		}
-		++*n;
-	}
-	map_fini(&counted);
+	for (size_t i = 0; i < rego_policy_n_rules(rego); i++)
+		if (rule_module_is_composable(rego_policy_rule_ast(rego, i)->module))
+			map_put(&packages, str_from_c(rego_policy_rule(rego, i).package), NULL);
+	n = packages.n;
+	map_fini(&packages);
+	return n;
 }
 
 uint64_t
-rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel)
+rule_set_fuel(const struct rule_set *set, enum scope_level level, uint64_t fuel)
 {
-	const size_t *n = map_get(&set->n_packages, namespace);
-	size_t shares = namespace.len == 0 ? RULE_FUEL_SHARES : 1;
+	size_t shares = level == LEVEL_NAMESPACE ? 1 : RULE_FUEL_SHARES;
 
-	if (fuel == 0 || n == NULL || *n <= shares)
+	if (fuel == 0 || set->n_packages[level] <= shares)
 		return fuel;
-	return MAX(fuel * shares / *n, (uint64_t)1);
+	return MAX(fuel * shares / set->n_packages[level], (uint64_t)1);
+}
+
+void
+rule_set_add_layer(struct rule_set *all, const struct rule_set *rules,
+    const struct policy_layer *layer)
+{
+	enum scope_level level = scope_level(layer->scope);
+
+	all->layers[level] = layer;
+	all->n_packages[level] = rules->n_packages[LEVEL_REGION];
+	all->kinds |= rules->kinds;
+	for (size_t i = 0; i < rules->rules.n; i++) {
+		struct rule rule = rules->rules.items[i];
+
+		rule.origin.level = level;
+		rule.origin.scope = layer->name;
+		avec_push(all->arena, &all->rules, rule);
+	}
 }
 
 enum err
@@ -182,7 +184,7 @@ rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors
 	enum err e = OK;
 
 	*set = (struct rule_set){ .arena = arena_new() };
-	count_packages(set, rego);
+	set->n_packages[LEVEL_REGION] = count_packages(rego);
 	for (size_t i = 0; e == OK && i < rego_policy_n_rules(rego); i++)
 		e = add_rule(set, rego, i, errors);
 	if ((set->kinds & RULE_BIT(RULE_WARN)) != 0)
@@ -199,7 +201,6 @@ rule_set_fini(struct rule_set *set)
 		rego_query_free(set->rules.items[i].query);
 		rego_query_free(set->rules.items[i].settings);
 	}
-	map_fini(&set->n_packages);
 	arena_free(set->arena);
 	*set = (struct rule_set){ 0 };
 }

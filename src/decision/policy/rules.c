@@ -322,8 +322,8 @@ static bool
 is_selected(const struct rule *rule, const struct rule_request *request)
 {
 	return (request->kinds & RULE_BIT(rule->kind)) != 0 &&
-	    (rule->objects & request->object) != 0 && rule_covers(rule, request->namespace) &&
-	    (request->package == NULL || strcmp(rule->origin.package, request->package) == 0);
+	    (rule->objects & request->object) != 0 && rule->origin.level >= request->least_level &&
+	    (request->package == NULL || rule_origin_same_package(&rule->origin, request->package));
 }
 
 /* Evaluates the definitions from `first` to the end of its package, and returns that end. */
@@ -333,12 +333,17 @@ evaluate_package(const struct rule_set *set, size_t first, const struct rule_req
 {
 	struct package_run run = { arena, request->scratch, request->eval };
 	const struct rule *rules = set->rules.items;
-	const char *package = rules[first].origin.package;
+	const struct rule_origin *origin = &rules[first].origin;
+	const struct policy_layer *layer = set->layers[origin->level];
 	size_t i = first;
 
-	run.eval.limits.fuel = rule_set_fuel(set, rules[first].namespace, run.eval.limits.fuel);
+	if (layer != NULL) {
+		run.eval.data = layer->data;
+		run.eval.precomputed = layer->precomputed;
+	}
+	run.eval.limits.fuel = rule_set_fuel(set, origin->level, run.eval.limits.fuel);
 	arena_reset(run.scratch);
-	for (; i < set->rules.n && strcmp(rules[i].origin.package, package) == 0; i++)
+	for (; i < set->rules.n && rule_origin_same_package(&rules[i].origin, origin); i++)
 		if (run.failure.error == OK && is_selected(&rules[i], request))
 			evaluate_definition(&run, &rules[i]);
 	if (run.members.n > 1)
@@ -350,12 +355,35 @@ evaluate_package(const struct rule_set *set, size_t first, const struct rule_req
 	return i;
 }
 
+/* The layer's own error may quote its source, which the users of an inner scope must not see. */
+static void
+add_unloaded_layers(const struct rule_set *set, const struct rule_request *request,
+    struct arena *arena, struct rule_results *results)
+{
+	for (int level = LEVEL_GLOBAL; level >= (int)request->least_level; level--) {
+		const struct policy_layer *layer = set->layers[level];
+		struct rule_failure failure = { .error = ERR_EVAL };
+
+		if (layer == NULL || layer->error == NULL)
+			continue;
+		failure.origin = (struct rule_origin){ .package = "the bundle",
+			.file = arena_printf(arena, "version %llu",
+			    (unsigned long long)layer->version),
+			.level = (enum scope_level)level,
+			.scope = layer->name };
+		failure.text = "it cannot be loaded";
+		avec_push(arena, &results->failures, failure);
+	}
+}
+
 void
 rules_evaluate(const struct rule_set *set, const struct rule_request *request, struct arena *arena,
     struct rule_results *results)
 {
 	size_t i = 0;
 
+	if (request->package == NULL)
+		add_unloaded_layers(set, request, arena, results);
 	while ((set->kinds & request->kinds) != 0 && i < set->rules.n)
 		if (is_selected(&set->rules.items[i], request))
 			i = evaluate_package(set, i, request, arena, results);
@@ -378,11 +406,24 @@ rule_builtin_errors(const struct rule *rule, struct rego_eval eval, struct arena
 
 /* Using results */
 
+const char *
+rule_origin_text(struct arena *arena, const struct rule_origin *origin)
+{
+	return arena_printf(arena, ORIGIN_FMT, ORIGIN_ARG(*origin));
+}
+
+bool
+rule_origin_same_package(const struct rule_origin *a, const struct rule_origin *b)
+{
+	return a->level == b->level && strcmp(a->package, b->package) == 0;
+}
+
 static void
 copy_origin(struct arena *arena, struct rule_origin *origin)
 {
 	origin->package = arena_strdup(arena, origin->package);
 	origin->file = arena_strdup(arena, origin->file);
+	origin->scope = arena_strdup(arena, origin->scope);
 }
 
 struct rule_results
@@ -426,10 +467,10 @@ rule_results_highest(const struct rule_results *results, enum rule_kind kind)
 }
 
 bool
-rule_results_has_failed(const struct rule_results *results, const char *package)
+rule_results_has_failed(const struct rule_results *results, const struct rule_origin *origin)
 {
 	for (size_t i = 0; i < results->failures.n; i++)
-		if (strcmp(results->failures.items[i].origin.package, package) == 0)
+		if (rule_origin_same_package(&results->failures.items[i].origin, origin))
 			return true;
 	return false;
 }
@@ -446,6 +487,5 @@ rule_results_winner(const struct rule_results *results)
 const char *
 rule_match_text(struct arena *arena, const struct rule_match *match)
 {
-	return arena_printf(arena, "%s (%s:%u)", match->reason, match->origin.file,
-	    match->origin.line);
+	return arena_printf(arena, "%s (" ORIGIN_FMT ")", match->reason, ORIGIN_ARG(match->origin));
 }

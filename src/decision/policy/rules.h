@@ -1,27 +1,28 @@
-/* Composable rules: the packages under `rules` and `teams`, which add to the default behavior.
+/* Composable rules: the packages under `rules`, which add to the default behavior.
  *
  *   package rules.critical
  *
  *   at_least["a critical service"] := 6 if input.labels.tier == "critical"
  *
- * A package under `rules` runs for every object of the region, and one under `teams.NAME` for
- * those of the namespace NAME. rule_kinds.def lists the rules. This file finds and evaluates them;
- * decision/target and decision/circuit give them their effect.
+ * A package runs for every object in the scope of its bundle. rule_kinds.def lists the rules. This
+ * file finds and evaluates them; decision/target and decision/circuit give them their effect.
  *
  * Invariants:
  * 1. Each definition is evaluated on its own, so that every result has a file and a line.
  * 2. A package that fails gives no result, and does not affect the results of other packages.
- * 3. The results do not depend on the order of the files. */
+ * 3. The results do not depend on the order of the files.
+ * 4. A rule reads only the data of its own layer, and equal package names of two layers never meet. */
 #pragma once
 
+#include "base/scope.h"
 #include "rego/rego.h"
 
 enum {
 	RULES_MAX = 4096, /* Definitions in one bundle. */
 	RULE_REASON_MAX = 120, /* Bytes of a reason. A longer one is cut, and ends in "...". */
 	RULE_REASONS_MAX = 4, /* Reasons of one definition for one object. The strictest stay. */
-	/* The packages of the region together get the fuel of this many evaluations, which takes
-	 * about two seconds. Those of a team get that of one, since other teams wait for them. */
+	/* The packages of a region, or of "*", together get the fuel of this many evaluations, which
+	 * takes about two seconds. Those of a namespace get that of one, since others wait for them. */
 	RULE_FUEL_SHARES = 10,
 };
 
@@ -58,8 +59,22 @@ struct rule_origin {
 	const char *package; /* Without "data.", such as "rules.critical". */
 	const char *file; /* Within the bundle. */
 	unsigned line;
-	bool is_team; /* The package is under `teams`, so the region's rules overrule it. */
+	enum scope_level level; /* Of its layer. */
+	const char *scope; /* The name of that layer, such as "eu/shop"; "" outside a cluster. */
 };
+
+/* For printf(): "eu/shop: sale.rego:3", or "sale.rego:3" outside a cluster. A whole bundle that
+ * has failed has the line 0, which "%.0u" omits. */
+#define ORIGIN_FMT "%s%s%s%s%.0u"
+#define ORIGIN_ARG(origin) \
+	(origin).scope, (origin).scope[0] == '\0' ? "" : ": ", (origin).file, \
+	    (origin).line == 0 ? "" : ":", (origin).line
+
+/* Returns that text in `arena`. */
+const char *rule_origin_text(struct arena *arena, const struct rule_origin *origin);
+
+/* Returns true if both lie in one package of one layer. */
+bool rule_origin_same_package(const struct rule_origin *a, const struct rule_origin *b);
 
 /* The metrics that a definition may read, directly or through other rules and functions. */
 struct rule_metrics {
@@ -73,7 +88,6 @@ struct rule { /* One definition. */
 	enum rule_kind kind;
 	enum rule_objects objects;
 	struct rule_origin origin;
-	struct str namespace; /* Empty for a rule of the region. */
 	struct str reason; /* Empty if the rule computes it. */
 	size_t rego_index; /* For rego_policy_rule(). */
 	struct rule_metrics metrics;
@@ -83,33 +97,38 @@ struct rule { /* One definition. */
 	struct rego_query *settings; /* For `settings`: gives those of the whole package. */
 };
 
-/* All zeros is an empty set. It is immutable, so threads can share it. */
+struct policy_layer;
+
+/* The rules of one bundle, or of all layers of a policy. All zeros is an empty set. It is
+ * immutable, so threads can share it. */
 struct rule_set {
 	struct arena *arena;
-	VEC(struct rule) rules; /* Sorted by package, file and line. */
+	/* Those of outer layers come first. Within a layer, they are sorted by package, file and
+	 * line. */
+	VEC(struct rule) rules;
 	unsigned kinds; /* The RULE_BIT() of each kind that occurs. */
-	struct map n_packages; /* Maps a team's namespace, or "" for the region, to a size_t. */
+	size_t n_packages[SCOPE_LEVELS];
+	/* They supply the data. Without one, a rule reads that of the request. */
+	const struct policy_layer *layers[SCOPE_LEVELS];
 };
 
-/* Returns true if `module` is under `rules` or `teams.NAME`, and sets *ret_namespace to NAME, or
- * to "" under `rules`. */
-bool rule_module_scope(const struct ast_module *module, struct str *ret_namespace);
+/* Returns true if `module` is under `rules`. */
+bool rule_module_is_composable(const struct ast_module *module);
 
-/* Returns true if `rule` runs for the objects of `namespace`. */
-static inline bool
-rule_covers(const struct rule *rule, struct str namespace)
-{
-	return !rule->origin.is_team || str_eq(rule->namespace, namespace);
-}
-
-/* Finds and compiles the rules of `rego`, which must outlive the set. Returns ERR_SYNTAX and
- * appends to `errors` if there are more than RULES_MAX. Call rule_set_fini() in either case. */
+/* Finds and compiles the rules of `rego`, which must outlive the set. They have the level of a
+ * region. Returns ERR_SYNTAX and appends to `errors` if there are more than RULES_MAX. Call
+ * rule_set_fini() in either case. */
 MUST_CHECK enum err rule_set_init(struct rule_set *set, struct rego_policy *rego,
     struct rego_errors *errors);
 
-/* Returns the fuel for one package of a team, or of the region if `namespace` is "". It is at most
- * `fuel`. The packages get equal parts of their total, so none can use up another's. */
-uint64_t rule_set_fuel(const struct rule_set *set, struct str namespace, uint64_t fuel);
+/* Appends the rules of one bundle to `all` as those of `layer`, which must be inner to the layers
+ * that `all` has. `all` needs an arena, borrows from both, and gets no rule_set_fini(). */
+void rule_set_add_layer(struct rule_set *all, const struct rule_set *rules,
+    const struct policy_layer *layer);
+
+/* Returns the fuel for one package of a layer. It is at most `fuel`. The packages get equal parts
+ * of the layer's total, so none can use up another's. */
+uint64_t rule_set_fuel(const struct rule_set *set, enum scope_level level, uint64_t fuel);
 
 /* Frees the rules, and leaves an empty set. */
 void rule_set_fini(struct rule_set *set);
@@ -151,14 +170,14 @@ struct rule_results {
 struct rule_request {
 	enum rule_objects object; /* RULE_FOR_TARGETS or RULE_FOR_CIRCUITS. */
 	unsigned kinds; /* The RULE_BIT() of each kind to evaluate. */
-	struct str namespace; /* Of the object. */
-	const char *package; /* Only this origin.package runs, unless it is NULL. */
+	enum scope_level least_level; /* Inner layers do not run. */
+	const struct rule_origin *package; /* Only its package runs, unless it is NULL. */
 	struct rego_eval eval; /* Its limits are per package; see rule_set_fuel(). */
 	struct arena *scratch; /* It is reset, so it must not own the input. */
 };
 
-/* Evaluates the rules that `request` selects, and appends to `results` in `arena`. The origins
- * borrow from the set. */
+/* Evaluates the rules that `request` selects, and appends to `results` in `arena`. A layer
+ * that could not be loaded gives one failure. The origins borrow from the set. */
 void rules_evaluate(const struct rule_set *set, const struct rule_request *request,
     struct arena *arena, struct rule_results *results);
 
@@ -173,11 +192,11 @@ struct rule_results rule_results_copy(struct arena *arena, const struct rule_res
 /* Returns the match of `kind` with the highest value, or NULL. */
 struct rule_match *rule_results_highest(const struct rule_results *results, enum rule_kind kind);
 
-/* Returns true if `package` is among the failures. */
-bool rule_results_has_failed(const struct rule_results *results, const char *package);
+/* Returns true if the package of `origin` is among the failures. */
+bool rule_results_has_failed(const struct rule_results *results, const struct rule_origin *origin);
 
 /* Returns the match with RULE_DECIDED, or NULL. */
 const struct rule_match *rule_results_winner(const struct rule_results *results);
 
-/* Returns the reason and its origin in `arena`, such as "a critical service (critical.rego:3)". */
+/* Returns the reason and its origin in `arena`, such as "a sale (eu/shop: sale.rego:3)". */
 const char *rule_match_text(struct arena *arena, const struct rule_match *match);

@@ -1,11 +1,11 @@
-/* Combines the valid `settings` of the packages under `rules` and `teams`.
+/* Combines the valid `settings` of all packages.
  *
- *   rules.a     {"timeout": "2s", "retries": 3}
- *   rules.b     {"retries": 1}
- *   teams.shop  {"timeout": "1s", "max_concurrency": 50}
- *   together    {"timeout": "2s", "retries": {"max": 1}, "max_concurrency": 50}
+ *   eu       rules.a  {"timeout": "2s", "retries": 3}
+ *   eu       rules.b  {"retries": 1}
+ *   eu/shop  rules.a  {"timeout": "1s", "max_concurrency": 50}
+ *   together          {"timeout": "2s", "retries": {"max": 1}, "max_concurrency": 50}
  *
- * Results merge by field, and the region overrules a team. Within one of these layers, the value
+ * Results merge by field, and an outer layer overrules an inner one. Within a layer, the value
  * that puts less load on the service applies. That choice is commutative, so the order of the
  * packages has no effect. */
 #include <math.h>
@@ -95,20 +95,31 @@ merge_members(struct arena *arena, const struct call_field *parent, struct value
 	return base;
 }
 
+/* Returns the outermost level whose settings have this field of `retries`, or -1. */
+static int
+level_of_retry_field(const struct value by_level[SCOPE_LEVELS], const char *name)
+{
+	int level = LEVEL_GLOBAL;
+
+	while (level >= 0 && !value_defined(wire_get(wire_get(by_level[level], "retries"), name)))
+		level--;
+	return level;
+}
+
 /* One package's `backoff` can exceed another's `max_backoff`. The longer wait then applies,
- * unless it is a team's and the shorter one is the region's. */
+ * unless the shorter one comes from an outer layer. */
 static struct value
-reconcile_backoff(struct arena *arena, struct value settings, struct value region)
+reconcile_backoff(struct arena *arena, struct value settings,
+    const struct value by_level[SCOPE_LEVELS])
 {
 	struct value retries = wire_get(settings, "retries");
-	struct value of_region = wire_get(region, "retries");
 	struct value first = wire_get(retries, "backoff"), most = wire_get(retries, "max_backoff");
 
 	if (!value_defined(first) || !value_defined(most) ||
 	    duration_ns(first) <= duration_ns(most))
 		return settings;
-	if (value_defined(wire_get(of_region, "max_backoff")) &&
-	    !value_defined(wire_get(of_region, "backoff")))
+	if (level_of_retry_field(by_level, "max_backoff") >
+	    level_of_retry_field(by_level, "backoff"))
 		retries = value_object_with(arena, retries, value_string_c("backoff"), most);
 	else
 		retries = value_object_with(arena, retries, value_string_c("max_backoff"), first);
@@ -116,21 +127,27 @@ reconcile_backoff(struct arena *arena, struct value settings, struct value regio
 }
 
 struct value
-settings_rules_combine(struct arena *arena, struct value of_entry_point,
+settings_rules_combine(const struct object *object, struct value of_entry_point,
     const struct rule_results *results)
 {
-	struct value region = VALUE_UNDEF, team = VALUE_UNDEF;
+	const struct policy_layer *entry = policy_circuit_layer(object->tick->active.policy);
+	/* Without an entry point, these are the settings that the circuit already has. */
+	enum scope_level entry_level = entry != NULL ? scope_level(entry->scope) : LEVEL_REGION;
+	struct value by_level[SCOPE_LEVELS] = { VALUE_UNDEF, VALUE_UNDEF, VALUE_UNDEF };
+	struct value all = VALUE_UNDEF;
+	struct arena *arena = object->arena;
 
+	if (rule_results_highest(results, RULE_SETTINGS) == NULL)
+		return of_entry_point;
+	by_level[entry_level] = merge_members(arena, NULL, VALUE_UNDEF, of_entry_point, ADDED_WINS);
 	for (size_t i = 0; i < results->matches.n; i++) {
 		const struct rule_match *match = &results->matches.items[i];
-		struct value *layer = match->origin.is_team ? &team : &region;
+		struct value *layer = &by_level[match->origin.level];
 
 		if (match->kind == RULE_SETTINGS)
 			*layer = merge_members(arena, NULL, *layer, match->settings, STRICTER_WINS);
 	}
-	if (!value_defined(region) && !value_defined(team))
-		return of_entry_point;
-	region = merge_members(arena, NULL, region, of_entry_point, STRICTER_WINS);
-	return reconcile_backoff(arena, merge_members(arena, NULL, team, region, ADDED_WINS),
-	    region);
+	for (int level = 0; level < SCOPE_LEVELS; level++)
+		all = merge_members(arena, NULL, all, by_level[level], ADDED_WINS);
+	return reconcile_backoff(arena, all, by_level);
 }

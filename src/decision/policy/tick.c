@@ -252,6 +252,15 @@ is_forced_state_outdated(const struct object *object)
 }
 
 bool
+object_has_new_bundles(const struct object *object)
+{
+	const struct policy_active *active = &object->tick->active;
+
+	return object->version != active->version ||
+	    !str_eq(object->bundles, active->policy == NULL ? STR("") : active->policy->summary);
+}
+
+bool
 object_has_new_override(const struct object *object)
 {
 	return object->override != NULL &&
@@ -292,8 +301,8 @@ object_begin(struct object *object, int64_t decided_ns)
 	.failure = TICK_OK, .text = "", .zones = VALUE_UNDEF, .key = (row)->key, \
 	.spec = (row)->spec.raw, .settings = (row)->spec.settings, .labels = (row)->spec.labels, \
 	.service = (row)->spec.service, .status = (row)->status, .revision = (row)->revision, \
-	.version = (row)->version, .changed = &(row)->changed, .decided = &(row)->decided, \
-	.stop = &(row)->stop
+	.version = (row)->version, .bundles = (row)->bundles, .changed = &(row)->changed, \
+	.decided = &(row)->decided, .stop = &(row)->stop
 
 bool
 object_init_target(struct object *object, const struct tick *tick, const struct row_target *row,
@@ -366,10 +375,16 @@ object_row(struct object *object, bool memory_only,
     const struct row_proposed_decision_values *extra)
 {
 	const struct tick *tick = object->tick;
+	const struct policy *policy = tick->active.policy;
 	const char *external = tick->active.external;
 	struct row_proposed_decision_values row = *extra;
 
 	row.activation = value_number_from_u64(object->arena, tick->active.activation);
+	if (policy != NULL)
+		row.activations = value_copy(object->arena, policy->activations);
+	/* The end of an override is always logged. */
+	if (!memory_only || object->override_ended != NULL)
+		row.layers = value_copy(object->arena, policy_recorded_layers(policy));
 	if (object->override_ended != NULL)
 		row.override_expired = value_bool(true);
 	if (object->stop->known)

@@ -39,7 +39,7 @@ bool tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_
 /* In a backtest's query results, the recorded values of the target's samples. */
 #define TICK_QUERY_SAMPLED "latest samples"
 
-/* The inputs that all objects of a region share at one tick. Create it with
+/* The inputs that all objects of a namespace share at one tick. Create it with
  * tick_init(). All pointers are borrowed. */
 struct tick {
 	int64_t tick_ns; /* The nominal time, a multiple of the period. */

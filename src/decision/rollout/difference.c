@@ -60,11 +60,11 @@ compare_packages(struct difference *d, const struct rule_results *baseline,
 		const struct rule_failure *failure = &candidate->failures.items[i];
 
 		if (failure->error == ERR_CANCELLED ||
-		    rule_results_has_failed(baseline, failure->origin.package))
+		    rule_results_has_failed(baseline, &failure->origin))
 			continue;
 		d->failures[SIDE_CANDIDATE] = TICK_ERROR;
-		IGNORE_RESULT(snprintf(d->error, sizeof(d->error), "%s:%u: %s",
-		    failure->origin.file, failure->origin.line, failure->text));
+		IGNORE_RESULT(snprintf(d->error, sizeof(d->error), ORIGIN_FMT ": %s",
+		    ORIGIN_ARG(failure->origin), failure->text));
 		utf8_sanitize(d->error);
 		set_values(d, DIFFERENCE_FAILURE, "failure", 0, 1);
 		return;

@@ -4,7 +4,6 @@
 #include <ctype.h>
 
 #include "api/wire/wire.h"
-#include "base/scoped_name.h"
 #include "decision/policy/internal.h"
 #include "rego/syntax/parse.h"
 
@@ -170,22 +169,27 @@ residual_value(const struct partial_result *residual, struct value data, struct 
 
 /* Returns the query that holds for a request which passes an open circuit. */
 static const char *
-exception_query(const struct policy *policy, struct arena *arena)
+exception_query(const struct policy_layer *layer, struct arena *arena)
 {
-	struct circuit_rules rules = circuit_rules_analyze(policy->rego, policy->request);
+	struct circuit_rules rules = circuit_rules_analyze(layer->rego, layer->request);
 	const char *not_denied = arena_printf(arena,
-	    rules.deny_is_set ? "count(%s.deny) == 0" : "not %s.deny", policy->request);
+	    rules.deny_is_set ? "count(%s.deny) == 0" : "not %s.deny", layer->request);
 
 	if (rules.deny_exempts && !rules.has_exceptions)
 		return not_denied;
-	return arena_printf(arena, "%s.allow; %s", policy->request, not_denied);
+	return arena_printf(arena, "%s.allow; %s", layer->request, not_denied);
 }
 
-/* Returns the conditions on input.request under which the query `text` holds while all calls
+struct layer_query {
+	const struct policy_layer *layer;
+	const char *text;
+};
+
+/* Returns the conditions on input.request under which `wanted` holds while all calls
  * fail. Returns false if it never does, and undefined if the rules exceed a limit. */
 static struct value
 request_conditions(const struct tick *tick, struct str key, const struct object_version *version,
-    const char *text, struct arena *arena)
+    struct layer_query wanted, struct arena *arena)
 {
 	const struct policy *policy = version->policy;
 	struct pipeline_local local = {
@@ -202,7 +206,7 @@ request_conditions(const struct tick *tick, struct str key, const struct object_
 	policy_breaker_settings(policy, key, version->spec, &settings);
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
 	if (e == OK)
-		e = rego_prepare(policy->rego, str_from_c(text),
+		e = rego_prepare(wanted.layer->rego, str_from_c(wanted.text),
 		    &(struct rego_options){ .partial_query = true }, &query, &errors);
 	if (e == OK)
 		e = rego_query_partial_eval(query,
@@ -210,14 +214,14 @@ request_conditions(const struct tick *tick, struct str key, const struct object_
 			.n_unknowns = 1,
 			.inlines = true,
 			.eval = { .input = local.input,
-			    .data = policy->data,
+			    .data = wanted.layer->data,
 			    .now_ns = tick->tick_ns,
 			    .limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },
 			    .cancel = tick->cancel,
 			    .fuel_used = tick->fuel_used } },
 		    arena, &residual, &errors);
 	if (e == OK)
-		result = residual_value(&residual, policy->data, arena);
+		result = residual_value(&residual, wanted.layer->data, arena);
 	partial_result_fini(&residual);
 	rego_query_free(query);
 	return e == ERR_LIMIT ? VALUE_UNDEF : result;
@@ -230,21 +234,24 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
     struct arena *arena)
 {
 	const struct rule_set *set = policy_rule_set(version->policy);
-	VEC(const char *) queries = { 0 };
+	const struct policy_layer *entry = policy_request_layer(version->policy);
+	const struct rule_origin *package = NULL;
+	VEC(struct layer_query) queries = { 0 };
 	VEC(struct value) all = { 0 };
-	const char *package = "";
 
-	if (version->policy != NULL)
-		avec_push(arena, &queries, exception_query(version->policy, arena));
+	if (entry != NULL && entry->error == NULL)
+		avec_push(arena, &queries,
+		    ((struct layer_query){ entry, exception_query(entry, arena) }));
 	for (size_t i = 0; i < set->rules.n; i++) {
 		const struct rule *rule = &set->rules.items[i];
 
-		if (rule->kind != RULE_EXEMPT || strcmp(rule->origin.package, package) == 0 ||
-		    !rule_covers(rule, scoped_name_namespace(key)))
+		if (rule->kind != RULE_EXEMPT ||
+		    (package != NULL && rule_origin_same_package(&rule->origin, package)))
 			continue;
-		package = rule->origin.package;
+		package = &rule->origin;
 		avec_push(arena, &queries,
-		    (const char *)arena_printf(arena, "data.%s.exempt[_]", package));
+		    ((struct layer_query){ set->layers[package->level],
+			arena_printf(arena, "data.%s.exempt[_]", package->package) }));
 	}
 	for (size_t i = 0; i < queries.n; i++) {
 		struct value conditions = request_conditions(tick, key, version, queries.items[i],

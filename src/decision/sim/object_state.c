@@ -129,8 +129,8 @@ sim_check_result(const char *key, const struct tick_result *result, struct diag 
 	if (result->rules.failures.n != 0) {
 		const struct rule_failure *failure = &result->rules.failures.items[0];
 
-		return err_set(diag, ERR_EVAL, "%s: %s:%u: %s", key, failure->origin.file,
-		    failure->origin.line, failure->text);
+		return err_set(diag, ERR_EVAL, "%s: " ORIGIN_FMT ": %s", key,
+		    ORIGIN_ARG(failure->origin), failure->text);
 	}
 	switch (result->failure) {
 	case TICK_ERROR:

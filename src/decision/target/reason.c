@@ -38,8 +38,8 @@ policy_text(struct target_ctx *d, enum query query)
 static void
 add_rule(const struct rule_match *rule, struct buf *text)
 {
-	buf_printf(text, "the rule \"%s\" (%s:%u)", rule->reason, rule->origin.file,
-	    rule->origin.line);
+	buf_printf(text, "the rule \"%s\" (" ORIGIN_FMT ")", rule->reason,
+	    ORIGIN_ARG(rule->origin));
 }
 
 /* The proposal */

@@ -275,8 +275,7 @@ reason_changed(const struct target_ctx *d, const struct scale_decision *decision
 	    d->correction.time_ns != 0;
 	/* Another guard, limit, rule or version sets the count. */
 	bool has_new_cause = strcmp(previous->cause, decision->cause) != 0 ||
-	    previous->winner != d->memory->winner ||
-	    object->version != object->tick->active.version;
+	    previous->winner != d->memory->winner || object_has_new_bundles(object);
 	/* A problem that the reason names has begun or ended. */
 	bool has_problem_changed = decision->stuck != d->before.stuck ||
 	    d->has_query_error != d->before.query_error ||
