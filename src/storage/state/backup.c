@@ -183,7 +183,9 @@ struct verifier {
 	VEC(struct str) regions;
 	VEC(struct blob_info) blobs; /* sorted by digest */
 	struct sha256 *sha; /* running hash of the last blob */
-	uint64_t n[STORE__COUNT];
+	uint64_t n[STORE__COUNT]; /* without the rows of namespaces */
+	struct backup_row counted; /* the first row of the current namespace and table */
+	uint64_t n_of_namespace;
 };
 
 /* Parsing */
@@ -305,28 +307,48 @@ require_region(struct verifier *v, struct str region)
 	return err_set(v->diag, ERR_INVAL, "its region is missing");
 }
 
+/* The rows of a namespace need their region's stream, which carries their changes. */
+static enum err
+verify_scope(struct verifier *v, struct scope scope)
+{
+	enum err e = state_scope_check(scope, v->diag);
+
+	return e == OK && scope_level(scope) == LEVEL_NAMESPACE ? require_region(v, scope.region) :
+								  e;
+}
+
+static enum err
+require_bundle(struct verifier *v, struct scope scope, struct str sha256, uint64_t size)
+{
+	enum err e = state_scope_check(scope, v->diag);
+
+	if (e == OK)
+		e = require_region(v, scope.region);
+	if (e == OK && size > scope_limits(scope)->bundle_bytes)
+		e = err_set(v->diag, ERR_INVAL, "the bundle is too large");
+	return e == OK ? require_blob(v, sha256, size) : e;
+}
+
 static enum err
 verify_version(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_version row;
-	enum err e;
 
 	row_version_read(value, &row);
 	*ret = key_from_version(SCOPE_OF(row), row.version);
-	e = require_region(v, row.region);
-	return e == OK ? require_blob(v, row.sha256, row.size) : e;
+	return require_bundle(v, SCOPE_OF(row), row.sha256, row.size);
 }
 
 static enum err
 verify_active(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_active row;
-	enum err e;
 
 	row_active_read(value, &row);
-	*ret = key_from_text(row.region);
-	e = require_region(v, row.region);
-	return e == OK && row.version != 0 ? require_blob(v, row.sha256, row.size) : e;
+	*ret = key_from_scope(SCOPE_OF(row));
+	if (row.version == 0) /* The row only holds the rollout of a first bundle. */
+		return verify_scope(v, SCOPE_OF(row));
+	return require_bundle(v, SCOPE_OF(row), row.sha256, row.size);
 }
 
 static enum err
@@ -336,8 +358,8 @@ verify_document(struct verifier *v, struct value value, struct store_key *ret)
 	enum err e;
 
 	row_document_read(value, &row);
-	*ret = key_from_pair(row.region, row.path);
-	e = state_name_check(row.region, "region", true, v->diag);
+	*ret = key_in_scope(SCOPE_OF(row), row.path);
+	e = verify_scope(v, SCOPE_OF(row));
 	if (e == OK)
 		e = state_path_check(row.path, v->diag);
 	return e != OK || row.sha256.len == 0 ? e : require_blob(v, row.sha256, row.size);
@@ -372,8 +394,8 @@ verify_key(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_key row;
 
 	row_key_read(value, &row);
-	*ret = key_from_pair(row.region, row.name);
-	return state_name_check(row.region, "region", true, v->diag);
+	*ret = key_in_scope(SCOPE_OF(row), row.name);
+	return verify_scope(v, SCOPE_OF(row));
 }
 
 static enum err
@@ -406,8 +428,20 @@ verify_source(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_document row;
 
 	row_document_read(value, &row);
-	*ret = key_from_text(row.region);
-	return state_name_check(row.region, "region", true, v->diag);
+	*ret = key_from_scope(SCOPE_OF(row));
+	return verify_scope(v, SCOPE_OF(row));
+}
+
+/* Verifies a region's setting, or a row of the registry of namespaces. */
+static enum err
+verify_setting(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_active row;
+
+	row_active_read(value, &row);
+	*ret = key_from_scope(SCOPE_OF(row));
+	return scope_eq(SCOPE_OF(row), ALL_NAMESPACES(row.region)) ? require_region(v, row.region) :
+								     verify_scope(v, SCOPE_OF(row));
 }
 
 static enum err
@@ -502,26 +536,52 @@ static const struct {
 	 * of raw bytes. */
 	enum err (*row)(struct verifier *v, struct value value, struct store_key *ret);
 	enum err (*bytes)(struct verifier *v);
+	uint64_t namespace_max; /* rows of one namespace, if the rows belong to scopes */
 } tables[STORE__COUNT] = {
 	[STORE_STREAM] = { STATE_REGIONS_MAX, "region", NULL, verify_region },
 	[STORE_BLOB] = { UINT32_MAX, "bundle", NULL, verify_chunk },
-	[STORE_VERSION] = { UINT32_MAX, "version", verify_version, NULL },
-	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", verify_active, NULL },
-	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document, NULL },
-	[STORE_DATA_HISTORY] = { DATA_HISTORIES_MAX, "document history", verify_history, NULL },
+	[STORE_VERSION] = { UINT32_MAX, "version", verify_version, NULL,
+	    STATE_NAMESPACE_VERSIONS_MAX },
+	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", verify_active, NULL, 1 },
+	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document, NULL,
+	    STATE_NAMESPACE_DOCS_MAX },
+	[STORE_DATA_HISTORY] = { DATA_HISTORIES_MAX, "document history", verify_history, NULL,
+	    STATE_NAMESPACE_DOCS_MAX + DATA_DELETED_MAX },
 	[STORE_GRANT] = { STATE_GRANTS_MAX, "role", verify_grant, NULL },
-	[STORE_KEY] = { STATE_KEYS_MAX, "key", verify_key, NULL },
+	[STORE_KEY] = { STATE_KEYS_MAX, "key", verify_key, NULL, STATE_NAMESPACE_KEYS_MAX },
 	[STORE_AGENT] = { STATE_AGENTS_MAX, "agent", verify_agent, NULL },
 	[STORE_TARGET] = { STATE_TARGETS_MAX, "target", verify_target, NULL },
 	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", verify_circuit, NULL },
 	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation", verify_revocation, NULL },
-	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_source, NULL },
-	[STORE_SOURCE] = { STATE_REGIONS_MAX, "source", verify_source, NULL },
+	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_setting, NULL, 1 },
+	[STORE_SOURCE] = { STATE_REGIONS_MAX, "source", verify_source, NULL, 1 },
 	[STORE_RECEIVER] = { RECEIVERS_MAX, "receiver", verify_receiver, NULL },
 	[STORE_STOP] = { STATE_STOPS_MAX, "emergency stop", verify_stop, NULL },
 };
 
 enum { ROW_GROWTH_MAX = 64 }; /* bytes by which a restore may grow a row */
+
+/* Counts the row toward the limit of its namespace, or else of its table. */
+static enum err
+count_row(struct verifier *v)
+{
+	enum store_table table = v->row.table;
+	struct scope scope = key_scope(v->row.key);
+
+	if (tables[table].namespace_max == 0 || scope_level(scope) != LEVEL_NAMESPACE)
+		return ++v->n[table] <= tables[table].max ?
+		    OK :
+		    err_set(v->diag, ERR_INVAL, "more than %llu rows in the table",
+			(unsigned long long)tables[table].max);
+	if (v->counted.table != table || !scope_eq(key_scope(v->counted.key), scope)) {
+		v->counted = v->row;
+		v->n_of_namespace = 0;
+	}
+	if (++v->n_of_namespace <= tables[table].namespace_max)
+		return OK;
+	return err_set(v->diag, ERR_INVAL, "more than %llu rows in one namespace",
+	    (unsigned long long)tables[table].namespace_max);
+}
 
 static enum err
 verify_row(struct verifier *v)
@@ -529,11 +589,10 @@ verify_row(struct verifier *v)
 	enum store_table table = v->row.table;
 	struct store_key key = { 0 };
 	struct value value;
-	enum err e;
+	enum err e = count_row(v);
 
-	if (++v->n[table] > tables[table].max)
-		return err_set(v->diag, ERR_INVAL, "more than %llu rows in the table",
-		    (unsigned long long)tables[table].max);
+	if (e != OK)
+		return e;
 	if (tables[table].bytes != NULL)
 		return tables[table].bytes(v);
 	e = blob_end(v);

@@ -11,7 +11,10 @@
 #include "storage/state/internal.h"
 #include "storage/state/notify/receivers.h"
 
-enum { CHUNK_S = 10 }; /* longest time for one chunk of a running upload */
+enum {
+	CHUNK_S = 10, /* longest time for one chunk of a running upload */
+	NAMESPACE_CHUNK_S = 2, /* Namespaces share few slots, so theirs are taken back sooner. */
+};
 
 static const struct resource {
 	enum state_command_kind kind; /* the command that adds a row */
@@ -47,12 +50,39 @@ struct check {
 	struct diag *diag;
 	struct str space; /* the namespace whose share applies too, or empty */
 	struct map *row_counts; /* region -> uint64_t, for a table that is not by region */
+	bool is_upload;
 };
 
 struct usage {
 	uint64_t rows, bytes; /* of the region */
 	uint64_t expired; /* join tokens of any region, which are evicted on demand */
 };
+
+/* The tables whose rows count toward the bytes of a region or a namespace. */
+static const enum store_table byte_tables[] = { STORE_TARGET, STORE_CIRCUIT, STORE_VERSION,
+	STORE_DATA, STORE_DATA_HISTORY, STORE_KEY };
+
+static struct scope
+checked_scope(const struct check *c)
+{
+	return (struct scope){ c->region, c->space };
+}
+
+/* Returns true if the table's rows belong to scopes. */
+static bool
+is_by_scope(enum store_table table)
+{
+	return table == STORE_VERSION || table == STORE_DATA || table == STORE_DATA_HISTORY ||
+	    table == STORE_KEY;
+}
+
+/* Counts the rows that the regions share. Those of a namespace's scope have their own limits. */
+static enum err
+count_shared_rows(struct state_view *view, enum store_table table, uint64_t *ret, struct diag *diag)
+{
+	return is_by_scope(table) ? scope_count_rows(view->txn, table, GLOBAL_SCOPE, ret, diag) :
+				    store_count(view->txn, table, ret, diag);
+}
 
 /* Returns the size of a history's blobs, except the one that the document's row counts. */
 static uint64_t
@@ -71,22 +101,25 @@ old_versions_size(struct value row, struct map *blobs)
 }
 
 /* Adds the region's rows in a table, and the blobs that they refer to, to `usage`. Unless
- * `space` is empty, only the rows of that namespace count. */
+ * `space` is empty, only the rows of that namespace count. The documents and keys of namespaces
+ * add to a region's bytes, but not to its rows. */
 static enum err
 add_usage(const struct check *c, enum store_table table, bool by_region, struct str space,
     struct usage *usage)
 {
-	const struct store_key prefix = space.len == 0 ? key_from_text(c->region) :
-							 key_from_pair(c->region, space);
 	bool has_blobs = table == STORE_DATA || table == STORE_VERSION ||
 	    table == STORE_DATA_HISTORY;
-	struct store_cursor *cursor = NULL;
+	struct scope_cursor cursor;
 	struct map blobs = { 0 };
 	struct str key, bytes;
-	enum err e = store_cursor_open(c->view->txn, table, by_region ? &prefix : NULL, NULL, false,
-	    &cursor, c->diag);
+	enum err e = OK;
 
-	while (e == OK && (e = store_cursor_next(cursor, &key, &bytes, c->diag)) == OK) {
+	scope_cursor_init(&cursor, c->view->txn, table,
+	    by_region ? (struct scope){ c->region, space } : GLOBAL_SCOPE, SCAN_INNER);
+	if (by_region && !is_by_scope(table) &&
+	    space.len != 0) /* The namespace is the second part. */
+		cursor.prefixes[0] = key_from_pair(c->region, space);
+	while (e == OK && (e = scope_cursor_next(&cursor, &key, &bytes, c->diag)) == OK) {
 		struct value value = VALUE_UNDEF;
 		struct row_document row = { .size = 0 }; /* Other rows use the same names. */
 		struct row_token token = { .until = INT64_MAX };
@@ -106,7 +139,7 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 			++*(uint64_t *)map_get(c->row_counts, row.region);
 		} else if (by_region ||
 		    (str_eq(row.region, c->region) && str_eq(grant.namespace, space))) {
-			usage->rows++;
+			usage->rows += !is_by_scope(table) || key_scope(key).namespace.len == 0;
 			usage->bytes += store_row_size(key.len, bytes.len);
 		}
 		if (row.size != 0 && map_put(&blobs, row.sha256, usage) == NULL)
@@ -114,7 +147,7 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 		if (table == STORE_DATA_HISTORY)
 			usage->bytes += old_versions_size(value, &blobs);
 	}
-	store_cursor_close(cursor);
+	scope_cursor_close(&cursor);
 	map_fini(&blobs);
 	return e == ERR_NOTFOUND ? OK : e;
 }
@@ -158,16 +191,16 @@ note_full_namespace(const struct check *c)
 	    STR_FMT "/" STR_FMT, STR_ARG(c->region), STR_ARG(c->space)));
 }
 
-/* Sums the reservations of `region`, or of all if it is empty. Only the rows of
- * `resource` count, which may be NULL. */
+/* Sums the reservations within a scope. Only the rows of `resource` count, which may be NULL. */
 static struct usage
-sum_reservations(const struct check *c, struct str region, const struct resource *resource)
+sum_reservations(const struct check *c, struct scope scope, const struct resource *resource)
 {
 	const struct quota_reservation *r;
 	struct usage usage = { 0 };
 
 	LIST_FOREACH (r, &c->quota->reservations, link) {
-		if (region.len != 0 && !str_eq_c(region, r->region))
+		if (!scope_contains(scope,
+			(struct scope){ str_from_c(r->region), str_from_c(r->space) }))
 			continue;
 		usage.bytes += r->bytes;
 		if (resource != NULL && r->table == resource->table)
@@ -181,12 +214,13 @@ check_new_row(const struct check *c, const struct resource *resource)
 {
 	struct usage usage, own;
 	uint64_t total = 0, share;
-	enum err e = store_count(c->view->txn, resource->store, &total, c->diag);
+	enum err e = count_shared_rows(c->view, resource->store, &total, c->diag);
 
-	total += sum_reservations(c, STR(""), resource).rows;
+	total += sum_reservations(c, GLOBAL_SCOPE, resource).rows;
 	if (e != OK || !is_contended(c, total + 1, resource->max))
 		return e;
-	own = usage = sum_reservations(c, c->region, resource);
+	usage = sum_reservations(c, REGION_SCOPE(c->region), resource);
+	own = sum_reservations(c, checked_scope(c), resource);
 	if (resource->by_region && count_regions(c) == 1)
 		usage.rows = total;
 	else
@@ -208,50 +242,67 @@ check_new_row(const struct check *c, const struct resource *resource)
 	    STR_ARG(c->space), (unsigned long long)share, resource->label);
 }
 
-/* Drops the uploads that are complete or gone, and returns the region's remaining ones. */
-static struct usage
+/* Returns true if the first chunk of an upload may not have been applied yet. */
+static bool
+is_starting(const struct region_quota *quota, const struct pending_upload *upload)
+{
+	const struct quota_reservation *r;
+
+	if (upload->space[0] == '\0')
+		return upload->started_ns >= clock_mono_ns() - CHUNK_S * NS_PER_S;
+	/* A namespace that deletes its blobs at once must not fill the list with them. */
+	LIST_FOREACH (r, &quota->reservations, link)
+		if (r->table == STATE_TABLE_VERSION && strcmp(r->region, upload->region) == 0 &&
+		    strcmp(r->space, upload->space) == 0)
+			return upload->started_ns != INT64_MIN;
+	return false;
+}
+
+/* Drops the uploads that are complete or gone, and returns the bytes of the region's other ones. */
+static uint64_t
 prune_uploads(const struct check *c)
 {
 	struct region_quota *quota = c->quota;
-	int64_t recent_ns = clock_mono_ns() - CHUNK_S * NS_PER_S;
-	struct usage usage = { 0 };
+	uint64_t bytes = 0;
 	size_t n = 0;
 
 	for (size_t i = 0; i < quota->n_uploads; i++) {
 		struct pending_upload upload = quota->uploads[i];
 		const struct store_key key = key_from_text(str_from_c(upload.sha256));
 		struct value row = VALUE_UNDEF;
+		int64_t chunk_s = upload.space[0] == '\0' ? CHUNK_S : NAMESPACE_CHUNK_S;
 		struct row_blob blob;
 
 		IGNORE_RESULT(row_get(c->view->txn, STORE_UPLOAD, &key, c->arena, &row, NULL));
 		row_blob_read(row, &blob);
 		if (!blob.known ?
-			upload.started_ns < recent_ns :
+			!is_starting(quota, &upload) :
 			(blob.refs != 0 || blob.time < clock_wall_ns() - STATE_UPLOAD_S * NS_PER_S))
 			continue;
 		if (blob.known) /* From now on, a missing blob was deleted. */
 			upload.started_ns = INT64_MIN;
-		upload.idle = blob.known && blob.time < clock_wall_ns() - CHUNK_S * NS_PER_S;
+		upload.idle = blob.known && blob.time < clock_wall_ns() - chunk_s * NS_PER_S;
 		quota->uploads[n++] = upload;
-		if (str_eq_c(c->region, upload.region)) {
-			usage.rows++;
-			usage.bytes += upload.size;
-		}
+		if (str_eq_c(c->region, upload.region))
+			bytes += upload.size;
 	}
 	quota->n_uploads = n;
-	return usage;
+	return bytes;
 }
 
 /* Checks the namespace's part of a `region_share` of which `used` bytes are taken. */
 static enum err
 check_namespace_bytes(const struct check *c, uint64_t added, uint64_t region_share, uint64_t used)
 {
-	struct usage own = sum_reservations(c, c->region, NULL);
-	enum err e = add_usage(c, STORE_TARGET, true, c->space, &own);
+	struct usage own = sum_reservations(c, checked_scope(c), NULL);
 	uint64_t share;
+	enum err e = OK;
 
-	if (e == OK)
-		e = add_usage(c, STORE_CIRCUIT, true, c->space, &own);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(byte_tables); i++)
+		e = add_usage(c, byte_tables[i], true, c->space, &own);
+	/* However many namespaces upload, they leave room for the region's own bundles. */
+	if (c->is_upload)
+		region_share = region_share * LIMIT_REGION_SHARE / 100;
 	share = namespace_share(region_share, used, own.bytes);
 	if (e != OK || own.bytes + added <= share)
 		return e;
@@ -259,7 +310,7 @@ check_namespace_bytes(const struct check *c, uint64_t added, uint64_t region_sha
 	return err_set(c->diag, ERR_LIMIT,
 	    "namespace " STR_FMT
 	    " would exceed its storage quota (%llu KiB used, quota %llu KiB): delete unused "
-	    "objects",
+	    "objects, bundle versions or documents (with --purge)",
 	    STR_ARG(c->space), (unsigned long long)own.bytes >> 10,
 	    (unsigned long long)share >> 10);
 }
@@ -267,20 +318,18 @@ check_namespace_bytes(const struct check *c, uint64_t added, uint64_t region_sha
 static enum err
 check_new_bytes(const struct check *c, uint64_t added)
 {
-	static const enum store_table tables[] = { STORE_TARGET, STORE_CIRCUIT, STORE_VERSION,
-		STORE_DATA, STORE_DATA_HISTORY, STORE_KEY };
 	uint64_t total = quota_used_bytes(c->view->txn), share;
-	struct usage usage = prune_uploads(c);
+	struct usage usage = { .bytes = prune_uploads(c) };
 	enum err e = OK;
 
-	total += sum_reservations(c, STR(""), NULL).bytes;
+	total += sum_reservations(c, GLOBAL_SCOPE, NULL).bytes;
 	if (!is_contended(c, total + usage.bytes + added, c->capacity))
 		return OK;
 	if (count_regions(c) == 1)
 		return check_namespace_bytes(c, added, c->capacity, total);
-	usage.bytes += sum_reservations(c, c->region, NULL).bytes;
-	for (size_t i = 0; e == OK && i < ARRAY_LEN(tables); i++)
-		e = add_usage(c, tables[i], true, STR(""), &usage);
+	usage.bytes += sum_reservations(c, REGION_SCOPE(c->region), NULL).bytes;
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(byte_tables); i++)
+		e = add_usage(c, byte_tables[i], true, STR(""), &usage);
 	share = fair_share(c->capacity, total - MIN(total, usage.bytes), count_regions(c));
 	if (e != OK)
 		return e;
@@ -301,34 +350,58 @@ check_new_bytes(const struct check *c, uint64_t added)
 	    (unsigned long long)share >> 10);
 }
 
-/* The state evicts the least recently written of STATE_UPLOADS_MAX uploads, so a region
- * may run only half as many while another region is uploading. */
+/* The state evicts the least recently written of STATE_UPLOADS_MAX uploads. All namespaces
+ * together may therefore run only half as many, and so may a region while another one is
+ * uploading. The uploads of namespaces never make a region wait. */
 static bool
-would_evict_another_region(const struct check *c)
+has_too_many_uploads(const struct check *c)
 {
-	size_t own = 0, others = 0;
+	size_t own = 0, own_running = 0, namespaces_running = 0, regions_running = 0;
 
 	for (size_t i = 0; i < c->quota->n_uploads; i++) {
 		const struct pending_upload *upload = &c->quota->uploads[i];
+		bool is_own = str_eq_c(c->region, upload->region) &&
+		    str_eq_c(c->space, upload->space);
 
-		if (str_eq_c(c->region, upload->region))
-			own += !upload->idle;
+		own += is_own;
+		if (upload->idle)
+			continue;
+		own_running += is_own;
+		if (upload->space[0] != '\0')
+			namespaces_running++;
 		else
-			others += !upload->idle;
+			regions_running++;
 	}
-	return others != 0 && own >= STATE_UPLOADS_MAX / 2;
+	if (c->quota->n_uploads == ARRAY_LEN(c->quota->uploads))
+		return true;
+	if (c->space.len != 0)
+		return own_running >= STATE_NAMESPACE_UPLOADS_MAX ||
+		    namespaces_running >= STATE_UPLOADS_MAX / 2;
+	return (regions_running > own_running && own_running >= STATE_UPLOADS_MAX / 2) ||
+	    own >= ARRAY_LEN(c->quota->uploads) * LIMIT_REGION_SHARE / 100;
+}
+
+static void
+reserve(const struct check *c, struct quota_reservation wanted, struct quota_reservation *ret)
+{
+	*ret = wanted;
+	ret->held = true;
+	memcpy(ret->region, c->region.p, c->region.len);
+	memcpy(ret->space, c->space.p, c->space.len);
+	LIST_INSERT_HEAD(&c->quota->reservations, ret, link);
 }
 
 /* The chunks of a refused push stay until they expire, so they must count as well. */
 static enum err
-check_upload(const struct check *c, const struct state_command *command)
+check_upload(const struct check *c, const struct state_command *command,
+    struct quota_reservation *reservation)
 {
 	struct region_quota *quota = c->quota;
 	struct args_put_chunk args;
 	struct pending_upload *upload;
-	uint64_t own = prune_uploads(c).rows;
 	enum err e;
 
+	IGNORE_RESULT(prune_uploads(c));
 	args_put_chunk_read(command->args, &args);
 	for (size_t i = 0; i < quota->n_uploads; i++)
 		if (str_eq_c(args.sha256, quota->uploads[i].sha256))
@@ -336,17 +409,19 @@ check_upload(const struct check *c, const struct state_command *command)
 	e = check_new_bytes(c, command->upload_size);
 	if (e != OK)
 		return e;
-	if (quota->n_uploads == ARRAY_LEN(quota->uploads) || would_evict_another_region(c) ||
-	    own >= ARRAY_LEN(quota->uploads) * LIMIT_REGION_SHARE / 100)
+	if (has_too_many_uploads(c))
 		return err_set(c->diag, ERR_BUSY,
 		    "too many uploads are in progress: try again later");
 	upload = &quota->uploads[quota->n_uploads++];
-	upload->size = command->upload_size;
-	upload->started_ns = clock_mono_ns();
+	*upload = (struct pending_upload){ .size = command->upload_size,
+		.started_ns = clock_mono_ns() };
+	IGNORE_RESULT(snprintf(upload->space, sizeof(upload->space), STR_FMT, STR_ARG(c->space)));
 	IGNORE_RESULT(snprintf(upload->region, sizeof(upload->region), STR_FMT,
 	    STR_ARG(c->region)));
 	IGNORE_RESULT(snprintf(upload->sha256, sizeof(upload->sha256), STR_FMT,
 	    STR_ARG(args.sha256)));
+	if (c->space.len != 0) /* It adds nothing, and only marks the first chunk as in flight. */
+		reserve(c, (struct quota_reservation){ .table = STATE_TABLE_VERSION }, reservation);
 	return OK;
 }
 
@@ -408,15 +483,20 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 			resource = &resources[i];
 	if (resource != NULL)
 		c.region = args.key.len != 0 ? region_key_region(args.key) : args.region;
-	if (command->namespaced && resource != NULL)
+	if (resource == NULL)
+		c.space = command->upload_namespace;
+	else if (command->namespaced)
 		c.space = args.key.len != 0 ? state_path_scope(args.key).space : args.namespace;
 	if (!name_is_valid(NAME_ID, c.space))
 		c.space = STR("");
 	/* Only a user of all regions can write to "*", which therefore has no quota. */
 	if (!name_is_valid(NAME_ID, c.region))
 		return OK;
-	if (resource == NULL)
-		return check_upload(&c, command);
+	c.is_upload = resource == NULL;
+	if (c.is_upload)
+		return check_upload(&c, command, reservation);
+	if (is_by_scope(resource->store) && args.namespace.len != 0)
+		return OK; /* The state machine limits these rows for each namespace. */
 	old = find_old_row(&c, resource, &args);
 	if (!value_defined(old))
 		e = check_new_row(&c, resource);
@@ -426,11 +506,10 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 		e = check_new_bytes(&c, size);
 	if (e != OK || (value_defined(old) && size == 0))
 		return e;
-	*reservation = (struct quota_reservation){
-		.held = true, .table = resource->table, .rows = !value_defined(old), .bytes = size
-	};
-	memcpy(reservation->region, c.region.p, c.region.len);
-	LIST_INSERT_HEAD(&quota->reservations, reservation, link);
+	reserve(&c,
+	    (struct quota_reservation){
+		.table = resource->table, .rows = !value_defined(old), .bytes = size },
+	    reservation);
 	return OK;
 }
 
@@ -467,7 +546,7 @@ region_quota_find_reached(struct state_view *view, struct value regions, struct 
 
 	for (const struct resource *r = resources; r < resources + ARRAY_LEN(resources); r++) {
 		if ((r != resources && r[-1].store == r->store) ||
-		    store_count(view->txn, r->store, &total, NULL) != OK ||
+		    count_shared_rows(view, r->store, &total, NULL) != OK ||
 		    total < r->max * LIMIT_REGION_SHARE / 100)
 			continue;
 		n_read += total;

@@ -24,8 +24,8 @@ enum { ANCESTORS_MAX = 16 /* ancestor cluster ids kept */ };
 
 enum { WARNINGS_MAX = 50 /* listed in the result; the others are counted */ };
 
-struct newest { /* highest bundle version that a region had */
-	struct str region;
+struct newest { /* highest bundle version that a scope had */
+	struct scope scope;
 	uint64_t version;
 };
 
@@ -86,9 +86,15 @@ check_revoked_row(struct restore *r, const struct backup_row *row, bool restore_
 		if (!str_eq(key.pem, current_key.pem))
 			add_warning(r,
 			    arena_printf(r->arena,
-				"signing key " STR_FMT "/" STR_FMT
-				" was deleted or replaced after the backup, and is trusted again",
-				STR_ARG(key.region), STR_ARG(key.name)));
+				"signing key %s was deleted or replaced after the backup, "
+				"and is trusted again",
+				scope_row_name(r->arena, SCOPE_OF(key), key.name)));
+		else if (!value_eq(key.exempt, current_key.exempt))
+			add_warning(r,
+			    arena_printf(r->arena,
+				"signing key %s exempts other namespaces "
+				"than before the restore",
+				scope_row_name(r->arena, SCOPE_OF(key), key.name)));
 		return OK;
 	}
 	row_grant_read(saved, &grant);
@@ -147,10 +153,9 @@ check_added_key(void *data, struct str key, struct str bytes, bool *ret_delete)
 	if (row.time > r->backup.header.time)
 		add_warning(r,
 		    arena_printf(r->arena,
-			"signing key " STR_FMT "/" STR_FMT
-			" was added after the backup, and is lost: a region without keys accepts "
-			"unsigned bundles",
-			STR_ARG(row.region), STR_ARG(row.name)));
+			"signing key %s was added after the backup, and is lost: "
+			"a region without keys accepts unsigned bundles",
+			scope_row_name(r->arena, SCOPE_OF(row), row.name)));
 	return OK;
 }
 
@@ -206,19 +211,19 @@ warnings_value(struct restore *r)
 /* Deleting old rows */
 
 static void
-track_newest(struct restore *r, struct str region, uint64_t version)
+track_newest(struct restore *r, struct scope scope, uint64_t version)
 {
 	struct newest newest = { .version = version };
 
-	for (size_t i = 0; i < r->newest.n; i++) {
+	for (size_t i = r->newest.n; i-- > 0;) { /* Rows arrive in the order of their scopes. */
 		struct newest *old = &r->newest.items[i];
 
-		if (!str_eq(old->region, region))
+		if (!scope_eq(old->scope, scope))
 			continue;
 		old->version = MAX(old->version, version);
 		return;
 	}
-	newest.region = str_from(arena_strndup(r->arena, region.p, region.len), region.len);
+	newest.scope = scope_copy(r->arena, scope);
 	avec_push(r->arena, &r->newest, newest);
 }
 
@@ -237,8 +242,21 @@ old_region(void *data, struct str key, struct str bytes, bool *ret_delete)
 	struct str region = STR("");
 
 	*ret_delete = store_key_read_str(&key, &region);
-	track_newest(r, region, stream_deleted_version(bytes));
+	track_newest(r, REGION_SCOPE(region), stream_deleted_version(bytes));
 	return OK;
+}
+
+/* A row of the registry of namespaces has a version number. A region's setting has none. */
+static enum err
+old_setting(void *data, struct str key, struct str bytes, bool *ret_delete)
+{
+	struct restore *r = data;
+	struct value value = VALUE_UNDEF;
+	enum err e = row_decode(r->arena, bytes, &value, r->a->diag);
+
+	*ret_delete = true;
+	track_newest(r, key_scope(key), wire_u64_or(value, "version", 0));
+	return e;
 }
 
 static enum err
@@ -254,7 +272,7 @@ old_version(void *data, struct str key, struct str bytes, bool *ret_delete)
 		return e;
 	*ret_delete = true;
 	row_version_read(value, &row);
-	track_newest(r, row.region, row.version);
+	track_newest(r, SCOPE_OF(row), row.version);
 	track_blob(r, row.sha256);
 	return OK;
 }
@@ -330,7 +348,7 @@ put_region(struct restore *r, const struct backup_row *row)
 
 	(void)store_key_read_str(&key, &region);
 	for (size_t i = 0; i < r->newest.n; i++)
-		if (str_eq(r->newest.items[i].region, region))
+		if (scope_eq(r->newest.items[i].scope, REGION_SCOPE(region)))
 			removed = MAX(removed, r->newest.items[i].version);
 	return stream_restore(r->a, region, removed);
 }
@@ -578,6 +596,20 @@ end_lost_incidents(struct restore *r)
 }
 
 static enum err
+restore_namespace_versions(struct restore *r)
+{
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < r->newest.n; i++) {
+		const struct newest *newest = &r->newest.items[i];
+
+		if (scope_level(newest->scope) == LEVEL_NAMESPACE)
+			e = namespace_restore_version(r->a, newest->scope, newest->version);
+	}
+	return e;
+}
+
+static enum err
 replace(struct restore *r)
 {
 	static const struct {
@@ -591,7 +623,7 @@ replace(struct restore *r)
 		{ STORE_ACTIVE, NULL },
 		{ STORE_GRANT, NULL },
 		{ STORE_KEY, NULL },
-		{ STORE_REGION, NULL },
+		{ STORE_REGION, old_setting },
 		{ STORE_OVERRIDE, NULL },
 		{ STORE_SOURCE, NULL },
 		{ STORE_FORECAST, NULL },
@@ -611,6 +643,8 @@ replace(struct restore *r)
 		e = put_rows(r);
 	if (e == OK)
 		e = stops_ensure_streams(a);
+	if (e == OK)
+		e = restore_namespace_versions(r);
 	if (e == OK)
 		e = incidents_delete_orphans(a);
 	if (e == OK)

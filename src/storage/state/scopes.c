@@ -197,8 +197,6 @@ scope_check_insert(struct apply *a, enum store_table table, struct scope scope, 
 
 /* Registry of namespaces */
 
-#define ALL_NAMESPACES(region) ((struct scope){ (region), STR("*") })
-
 /* Gets the number in a row of the registry. Returns ERR_NOTFOUND, with 0, if there is no row. */
 static enum err
 registry_get(struct apply *a, struct scope scope, uint64_t *ret_version)
@@ -337,6 +335,22 @@ scope_ensure(struct apply *a, struct scope scope)
 {
 	return scope_level(scope) == LEVEL_NAMESPACE ? namespace_ensure(a, scope) :
 						       stream_ensure(a, scope.region);
+}
+
+enum err
+namespace_restore_version(struct apply *a, struct scope scope, uint64_t version)
+{
+	struct store_key key = key_from_text(scope.region);
+	struct str stream;
+	enum err e = store_get(a->txn, STORE_STREAM, &key, &stream, a->diag);
+
+	if (e != OK || version == 0)
+		return e == ERR_NOTFOUND ? OK : e;
+	if (!scope_eq(scope, ALL_NAMESPACES(scope.region)))
+		e = namespace_ensure(a, scope);
+	if (e == ERR_LIMIT)
+		return registry_raise(a, ALL_NAMESPACES(scope.region), version);
+	return e == OK ? registry_raise(a, scope, version) : e;
 }
 
 enum err

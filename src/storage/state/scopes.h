@@ -78,6 +78,9 @@ MUST_CHECK enum err scope_check_insert(struct apply *a, enum store_table table, 
 
 /* Namespaces and version numbers */
 
+/* The row of the registry that holds the version number from which new namespaces start. */
+#define ALL_NAMESPACES(region) ((struct scope){ (region), STR("*") })
+
 /* Registers a namespace and its region, or returns ERR_LIMIT. It does nothing for another scope.
  * It writes, so it must be a command's last check. */
 MUST_CHECK enum err namespace_ensure(struct apply *a, struct scope scope);
@@ -90,6 +93,10 @@ MUST_CHECK enum err scope_deleted_version(struct apply *a, struct scope scope, u
 
 /* Raises that number in a scope that has had a bundle. */
 MUST_CHECK enum err scope_raise_deleted_version(struct apply *a, struct scope scope,
+    uint64_t version);
+
+/* Raises the number of a namespace after a restore, if its region still exists. */
+MUST_CHECK enum err namespace_restore_version(struct apply *a, struct scope scope,
     uint64_t version);
 
 /* Deletes the histories of a scope's deleted documents, and the record of its last delivery. */

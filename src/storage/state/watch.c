@@ -91,6 +91,9 @@ current_value(struct state_view *view, const struct row_change_event *event, str
 		e = row_get(view->txn, STORE_ACTIVE, &key, arena, ret, diag);
 		if (e == OK && wire_u64_or(*ret, "version", 0) == 0)
 			e = ERR_NOTFOUND; /* The row only holds the rollout of a first bundle. */
+		/* A rollout of "*" names the objects of other regions. */
+		if (e == OK && !state_access_can_read(view->access, event->key))
+			*ret = ROW_REWRITE(arena, *ret, active, .rollout = VALUE_NIL);
 	} else if (str_eq_c(event->kind, "stop")) {
 		e = stop_get(view->txn, event->key, arena, ret, diag);
 	} else {

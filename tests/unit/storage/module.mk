@@ -34,6 +34,7 @@ storage_tests = \
 	tests/unit/storage/state/test_query \
 	tests/unit/storage/state/test_determinism \
 	tests/unit/storage/state/test_rollout \
+	tests/unit/storage/state/test_scopes \
 	tests/unit/storage/state/test_spec_validate \
 	tests/unit/storage/state/test_watch
 check_PROGRAMS += $(storage_tests)
@@ -97,5 +98,6 @@ tests_unit_storage_state_test_precondition_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_query_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_determinism_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_rollout_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_scopes_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_spec_validate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_watch_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

@@ -8,7 +8,8 @@
  * thresholds (Choudhury and Hahne, 1998): a region or an account is full when its
  * size times a weight reaches the free space, so some always remains for others.
  * An account is one user, or one kind of automatic event, in one region. Users whose
- * role is limited to a namespace divide that namespace's share by the same rule.
+ * role is limited to a namespace divide that namespace's share by the same rule. The
+ * deliveries of a namespace's sources and the steps of its rollouts count toward it too.
  *
  * A command of a user who is subject to RBAC is refused when there is no space.
  * Other commands must not fail, and replace their own account's oldest records.
@@ -53,7 +54,7 @@ struct account {
 	struct str name;
 	enum {
 		ACCOUNT_USER, /* REGION/USER, or REGION/:namespace/NAMESPACE/USER */
-		ACCOUNT_AUTOMATIC, /* REGION/:EVENT */
+		ACCOUNT_AUTOMATIC, /* REGION/:EVENT, or REGION/:namespace/NAMESPACE/:EVENT */
 		ACCOUNT_RESOURCES, /* REGION/:resources/NAMESPACE */
 		ACCOUNT_DENIED, /* :denied/USER */
 		ACCOUNT_OVERRIDES, /* :overrides/USER */
@@ -277,7 +278,11 @@ account_of(struct apply *a, const struct state_command *c)
 		account.name = account_name(a, account.region, "/:resources/", space);
 	} else if (!c->rbac_enforced && is_automatic(c)) {
 		account.kind = ACCOUNT_AUTOMATIC;
-		account.name = account_name(a, account.region, "/:",
+		account.name = account_name(a,
+		    common.namespace.len == 0 ?
+			account.region :
+			account_name(a, account.region, NAMESPACE_MARK, space),
+		    "/:",
 		    common.event.len != 0 ? common.event : str_from_c(state_command_name(c->kind)));
 	} else {
 		account.name = account_name(a,

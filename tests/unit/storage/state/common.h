@@ -92,13 +92,27 @@ json(struct fixture *f, const char *fmt, ...)
 	return v;
 }
 
+/* Splits an argument "region" such as "eu/shop" into a region and a namespace. */
+static inline struct value
+with_scope(struct fixture *f, struct value args)
+{
+	struct scope scope = scope_parse(wire_str_or(args, "region", STR("")));
+
+	if (scope.namespace.len == 0)
+		return args;
+	args = value_object_with(f->arena, args, value_string_c("region"),
+	    value_string(scope.region));
+	return value_object_with(f->arena, args, value_string_c("namespace"),
+	    value_string(scope.namespace));
+}
+
 /* Encodes a command in the fixture's arena. */
 static inline struct str
 command(struct fixture *f, enum state_command_kind kind, struct value args, struct str body,
     const char *client, uint64_t seq)
 {
 	struct state_command c = { .kind = kind,
-		.args = args,
+		.args = with_scope(f, args),
 		.body = body,
 		.principal = STR("1000@1"),
 		.client = str_from_c(client),
@@ -317,6 +331,34 @@ puts_document(struct fixture *f, const char *region, const char *path, const cha
 		fail_msg("%s %s: %s", region, path, r->text);
 }
 
+/* Adds the fields that name the active bundles of its object to a decision. */
+static inline struct value
+with_layers(struct fixture *f, struct value decision)
+{
+	struct scope scope = scope_parse(wire_str_or(decision, "key", STR("")));
+	VEC(struct value) layers = { 0 }, activations = { 0 };
+	uint64_t latest = 0;
+
+	for (int level = LEVEL_GLOBAL; level >= LEVEL_NAMESPACE; level--) {
+		const char *name = scope_text(f->arena,
+		    scope_outer(scope, (enum scope_level)level));
+		struct row_active active;
+
+		row_active_read(row_of(f, STATE_TABLE_ACTIVE, name), &active);
+		if (active.version == 0)
+			continue;
+		avec_push(f->arena, &layers,
+		    ROW_WRITE(f->arena, layer, .scope = value_string_c(name),
+			.version = wire_u64(f->arena, active.version),
+			.sha256 = value_string(active.sha256)));
+		avec_push(f->arena, &activations, wire_u64(f->arena, active.activation));
+		latest = MAX(latest, active.activation);
+	}
+	return ROW_REWRITE(f->arena, decision, decision, .activation = wire_u64(f->arena, latest),
+	    .activations = layers.n > 1 ? value_array(activations.items, layers.n) : VALUE_UNDEF,
+	    .layers = layers.n > 0 ? value_array(layers.items, layers.n) : VALUE_UNDEF);
+}
+
 /* Collects a backup in memory. */
 static inline enum err
 backup_sink(const void *p, size_t len, void *data, struct diag *diag)
@@ -340,4 +382,44 @@ backup_of(struct fixture *f, struct state_backup *ret)
 	copy = str_from(arena_memdup(f->arena, file.data, file.len), file.len);
 	buf_fini(&file);
 	return copy;
+}
+
+static inline enum err
+verify_backup(struct fixture *f, struct str file)
+{
+	return state_verify_backup(file, &(struct format_addition){ 0 }, &f->diag);
+}
+
+static inline const struct state_result *
+restore_backup(struct fixture *f, struct str file)
+{
+	char hex[SHA256_HEX_SIZE];
+
+	sha256_hex(file.p, file.len, hex);
+	for (size_t at = 0; at < file.len; at += STATE_CHUNK_SIZE)
+		assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+				     json(f, "{\"sha256\":\"%s\",\"chunk\":%zu}",
+					 STATE_RESTORE_BLOB, at / STATE_CHUNK_SIZE),
+				     str_from(file.p + at,
+					 MIN(file.len - at, (size_t)STATE_CHUNK_SIZE)))
+				     ->code,
+		    OK);
+	return apply(f, STATE_RESTORE_BACKUP,
+	    json(f,
+		"{\"sha256\":\"%s\","
+		"\"size\":%zu,\"restore_roles\":true}",
+		hex, file.len));
+}
+
+static inline void
+must_restore(struct fixture *f, struct str file)
+{
+	const struct state_result *r = restore_backup(f, file);
+	struct state_view *view;
+
+	if (r->code != OK)
+		fail_msg("restore: %s", r->text);
+	view = view_of(f);
+	assert_int_equal(state_verify(view, &f->diag), OK);
+	state_view_close(view);
 }

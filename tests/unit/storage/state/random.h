@@ -4,6 +4,7 @@
 #include "common.h"
 
 static const char *const random_regions[] = { "eu", "us", "*" };
+static const char *const random_scopes[] = { "eu", "us", "*", "eu/p" };
 
 static inline const char *
 random_key(struct fixture *f, struct rng *rng, bool circuit)
@@ -19,23 +20,19 @@ random_row(struct fixture *f, struct rng *rng)
 	bool circuit = rng_below(rng, 3) == 0;
 	const char *key = random_key(f, rng, circuit);
 	struct value row = row_of(f, circuit ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, key);
-	struct state_view *view = view_of(f);
-	struct value active = VALUE_UNDEF, result;
-	struct str region = str_from(key, 2);
+	struct value result;
 
-	IGNORE_RESULT(state_active(view, region, f->arena, &active, NULL));
-	state_view_close(view);
 	result = json(f,
 	    "{\"kind\":\"%s\",\"key\":\"%s\",\"revision\":%llu,"
-	    "\"activation\":%llu,\"version\":1,\"tick\":%lld,"
+	    "\"version\":1,\"tick\":%lld,"
 	    "\"memory_only\":%s,\"override_expired\":%s,\"reason\":\"r\",\"memory\":[%d]}",
 	    circuit ? "circuit" : "target", key,
 	    (unsigned long long)(wire_u64_or(row, "revision", 0) - (rng_below(rng, 6) == 0)) &
 		INT64_MAX,
-	    (unsigned long long)wire_u64_or(active, "activation", 0),
 	    (long long)(f->now + (int64_t)rng_below(rng, 3) - 1),
 	    rng_below(rng, 4) == 0 ? "true" : "false", rng_below(rng, 4) == 0 ? "true" : "false",
 	    (int)rng_below(rng, 100));
+	result = with_layers(f, result);
 	if (circuit)
 		return value_object_with(f->arena, result, value_string(STR("circuit")),
 		    json(f, "{\"state\":\"%s\",\"opens\":%d}",
@@ -117,16 +114,16 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	static const char *const phases[] = { "in_progress", "waiting", "stopped" };
 	struct value active = row_of(f, STATE_TABLE_ACTIVE, region);
 	struct value rollout = wire_get(active, "rollout");
-	const char *own = region[0] == '*' ? "eu" : region;
 	struct row_rollout row;
 	size_t to = rng_below(rng, 3);
 
 	row_rollout_read(rollout, &row);
 	if (kind == STATE_SET_REGION)
-		return json(f, "{\"region\":\"%s\",\"mode\":\"%s\"}", own,
+		return json(f, "{\"region\":\"%s\",\"mode\":\"%s\"}",
+		    random_regions[rng_below(rng, 3)],
 		    (const char *[]){ "on", "off", "bundle" }[to]);
 	if (kind == STATE_APPROVE_ROLLOUT || kind == STATE_PROMOTE_ROLLOUT)
-		return json(f, "{\"region\":\"%s\",\"note\":\"n\"}", own);
+		return json(f, "{\"region\":\"%s\",\"note\":\"n\"}", region);
 	if (kind == STATE_RECORD_VERDICT)
 		return json(f,
 		    "{\"region\":\"%s\",\"to\":\"%s\",\"text\":\"t\","
@@ -138,7 +135,7 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 		return json(f,
 		    "{\"region\":\"%s\",\"version\":%d,"
 		    "\"rules\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}",
-		    own, 1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
+		    region, 1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
 		    to == 0 ? "" : ",\"staging\":{}");
 	if (kind != STATE_RECORD_COMPARISON)
 		return json(f, "{\"region\":\"%s\",\"note\":\"n\"%s}", region,
@@ -242,7 +239,9 @@ random_activation(struct fixture *f, struct rng *rng, enum state_command_kind ki
 static inline struct value
 random_removal(struct fixture *f, struct rng *rng, enum state_command_kind kind)
 {
-	const char *region = random_regions[rng_below(rng, 2)];
+	const char *region = kind == STATE_DELETE_BUNDLE ?
+	    random_scopes[rng_below(rng, ARRAY_LEN(random_scopes))] :
+	    random_regions[rng_below(rng, 2)];
 
 	if (kind == STATE_DELETE_AGENT)
 		return json(f, "{\"agent\":\"a%d\"}", (int)rng_below(rng, 4));
@@ -273,7 +272,8 @@ random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind, c
 	if (kind == STATE_REVOKE_CERTIFICATE || kind == STATE_DELETE_REVOCATION)
 		return json(f, "{\"key\":\"%s\"}", rng_below(rng, 2) ? "member/2" : "agent/eu/a1");
 	if (kind == STATE_ADD_RECEIVER || kind == STATE_DELETE_RECEIVER)
-		return json(f, "{\"region\":\"%s\",\"name\":\"r\"%s}", region,
+		return json(f, "{\"region\":\"%s\",\"name\":\"r\"%s}",
+		    random_regions[rng_below(rng, 3)],
 		    kind == STATE_ADD_RECEIVER ? ",\"webhook\":\"u\",\"format\":\"json\"" : "");
 	if (kind == STATE_RECORD_DELIVERY)
 		return json(f,
@@ -311,7 +311,7 @@ random_client(struct rng *rng, char client[2])
 static inline struct str
 random_command(struct fixture *f, struct rng *rng)
 {
-	const char *region = random_regions[rng_below(rng, 3)];
+	const char *region = random_scopes[rng_below(rng, ARRAY_LEN(random_scopes))];
 	const char *target = random_key(f, rng, false);
 	const char *circuit = random_key(f, rng, true);
 	char bytes[10], hex[SHA256_HEX_SIZE], client[2] = { 0 };
@@ -391,6 +391,8 @@ random_restore(struct fixture *f, struct str commands[2])
 	struct str file = backup_of(f, &made);
 
 	assert_true(file.len <= STATE_CHUNK_SIZE);
+	if (verify_backup(f, file) != OK)
+		fail_msg("%s", f->diag.text);
 	sha256_hex(file.p, file.len, hex);
 	commands[0] = command(f, STATE_PUT_CHUNK,
 	    json(f, "{\"sha256\":\"" STATE_RESTORE_BLOB "\",\"chunk\":0}"), file, "", 0);

@@ -3,46 +3,6 @@
 
 TEST_FIXTURE(setup, teardown);
 
-static enum err
-verify(struct fixture *f, struct str file)
-{
-	return state_verify_backup(file, &(struct format_addition){ 0 }, &f->diag);
-}
-
-static const struct state_result *
-restore(struct fixture *f, struct str file)
-{
-	char hex[SHA256_HEX_SIZE];
-
-	sha256_hex(file.p, file.len, hex);
-	for (size_t at = 0; at < file.len; at += STATE_CHUNK_SIZE)
-		assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
-				     json(f, "{\"sha256\":\"%s\",\"chunk\":%zu}",
-					 STATE_RESTORE_BLOB, at / STATE_CHUNK_SIZE),
-				     str_from(file.p + at,
-					 MIN(file.len - at, (size_t)STATE_CHUNK_SIZE)))
-				     ->code,
-		    OK);
-	return apply(f, STATE_RESTORE_BACKUP,
-	    json(f,
-		"{\"sha256\":\"%s\","
-		"\"size\":%zu,\"restore_roles\":true}",
-		hex, file.len));
-}
-
-static void
-must_restore(struct fixture *f, struct str file)
-{
-	const struct state_result *r = restore(f, file);
-	struct state_view *view;
-
-	if (r->code != OK)
-		fail_msg("restore: %s", r->text);
-	view = view_of(f);
-	assert_int_equal(state_verify(view, &f->diag), OK);
-	state_view_close(view);
-}
-
 static struct value
 list_of(struct fixture *f, enum state_table table)
 {
@@ -153,7 +113,7 @@ TEST(unfinished_upload_does_not_corrupt_bundle)
 	assert_int_equal(bundle.len, 1000);
 	assert_int_equal(bundle.data[0], 'a');
 	buf_fini(&bundle);
-	assert_int_equal(verify(f, backup_of(f, &made)), OK);
+	assert_int_equal(verify_backup(f, backup_of(f, &made)), OK);
 }
 
 TEST(restore_reverts_changes_and_advances_counters)
@@ -300,7 +260,7 @@ TEST(agents_get_snapshot_after_restore)
 	must_restore(f, file);
 	feed = feed_since(f, before.timeline, before.revision);
 	assert_true(feed.snapshot);
-	assert_int_equal(feed.changes.len, 4);
+	assert_int_equal(feed.changes.len, 5);
 	revision = feed.revision;
 	put_target(f, CHECKOUT, 3, 10);
 	assert_int_equal(f->results->n_streams, 1);
@@ -327,7 +287,7 @@ TEST(invalid_backup_is_refused)
 	((char *)(uintptr_t)bad[2].p)[11]++;
 	before = status_of(f);
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
-		const struct state_result *r = restore(f, bad[i]);
+		const struct state_result *r = restore_backup(f, bad[i]);
 
 		assert_int_not_equal(r->code, OK);
 		assert_non_null(strstr(r->text, why[i]));
@@ -359,7 +319,7 @@ TEST(forged_backup_never_stops_a_member)
 		memcpy(copy, file.p, file.len);
 		copy[at] = (char)(copy[at] ^ 1 << rng_below(&rng, 8));
 		sha256_bytes(copy, len, (unsigned char *)copy + len);
-		if (verify(f, str_from(copy, file.len)) != OK)
+		if (verify_backup(f, str_from(copy, file.len)) != OK)
 			continue;
 		must_restore(f, str_from(copy, file.len));
 		taken++;
@@ -417,7 +377,7 @@ TEST(oversized_row_is_refused)
 	fill(f);
 	file = backup_of(f, &made);
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-		assert_int_equal(verify(f, with_long_row(f, file, tables[i])), ERR_INVAL);
+		assert_int_equal(verify_backup(f, with_long_row(f, file, tables[i])), ERR_INVAL);
 		assert_non_null(strstr(f->diag.text, "too large"));
 	}
 }

@@ -39,9 +39,8 @@ TEST(pushed_bundle_is_read_back)
 	assert_int_equal(state_bundle_read(view, str_from_c(sha256), SIZE + 1, 10, &bytes, &size,
 			     NULL),
 	    ERR_NOTFOUND);
-	assert_int_equal(state_active(view, STR("eu"), f->arena, &(struct value){ 0 }, &f->diag),
-	    ERR_NOTFOUND);
 	state_view_close(view);
+	assert_false(value_defined(row_of(f, STATE_TABLE_ACTIVE, "eu")));
 	buf_fini(&bytes);
 }
 
@@ -268,22 +267,6 @@ TEST(activating_active_version_changes_nothing)
 	does(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":1}"));
 	assert_int_equal(status_of(f).revision, revision);
 	assert_int_equal(wire_u64_or(f->results->items[0].value, "activation", 0), revision);
-}
-
-TEST(region_without_bundle_uses_default)
-{
-	struct fixture *f = *state;
-	struct state_view *view;
-	struct value row;
-
-	push(f, "*", 'a', true);
-	push(f, "eu", 'b', true);
-	view = view_of(f);
-	assert_int_equal(state_active(view, STR("us"), f->arena, &row, NULL), OK);
-	assert_text(row, "region", "*");
-	assert_int_equal(state_active(view, STR("eu"), f->arena, &row, NULL), OK);
-	assert_text(row, "region", "eu");
-	state_view_close(view);
 }
 
 static bool

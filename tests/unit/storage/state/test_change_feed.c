@@ -268,7 +268,7 @@ TEST(stream_excludes_other_regions)
 	assert_up_to_date(f, &us);
 }
 
-TEST(default_bundle_appears_in_regions_without_one)
+TEST(global_bundle_appears_in_every_region)
 {
 	struct fixture *f = *state;
 	struct follower us = { .region = "us" }, eu = { .region = "eu" };
@@ -279,14 +279,13 @@ TEST(default_bundle_appears_in_regions_without_one)
 	catch_up(f, &us);
 	catch_up(f, &eu);
 	push(f, "*", 'b', true);
-	assert_int_equal(f->results->n_streams, 2);
-	assert_true(str_eq_c(f->results->streams[0].region, "*"));
-	assert_true(str_eq_c(f->results->streams[1].region, "us"));
+	assert_int_equal(f->results->n_streams, 3);
 	catch_up(f, &us);
 	assert_int_equal(us.wholes, 1);
-	assert_text(wire_get(us.all, "bundle us"), "region", "*");
+	assert_text(wire_get(us.all, "bundle *"), "region", "*");
 	catch_up(f, &eu);
 	assert_text(wire_get(eu.all, "bundle eu"), "region", "eu");
+	assert_text(wire_get(eu.all, "bundle *"), "region", "*");
 	/* An unknown region follows the stream of "*". */
 	catch_up(f, &xx);
 	assert_int_equal(xx.revision, f->results->revision);
@@ -298,54 +297,59 @@ TEST(default_bundle_appears_in_regions_without_one)
 	assert_up_to_date(f, &xx);
 }
 
-static const char *
-sha_of(struct fixture *f, const struct follower *follower)
+static uint64_t
+size_of(const struct follower *follower, const char *name)
 {
-	struct str sha256 = wire_str_or(wire_get(follower->all, "data days/off"), "sha256",
-	    STR(""));
-
-	return arena_strndup(f->arena, sha256.p, sha256.len);
+	return wire_u64_or(wire_get(follower->all, name), "size", 0);
 }
 
 /* Agents get digests and fetch the content separately. */
-TEST(documents_appear_in_streams_that_see_them)
+TEST(stream_has_the_documents_of_each_scope_as_stored)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" }, us = { .region = "us" };
-	const char *of_all;
 
 	put_target(f, "us/p/d/a", 1, 2);
 	put_target(f, "eu/p/d/a", 1, 2);
+	catch_up(f, &eu);
 	puts_document(f, "*", "days/off", "[1]");
 	assert_int_equal(f->results->n_streams, 3);
-	catch_up(f, &us);
-	catch_up(f, &eu);
-	of_all = sha_of(f, &us);
-	assert_int_equal(strlen(of_all), 64);
-	assert_string_equal(sha_of(f, &eu), of_all);
-	/* A region's own document shadows the global one. */
 	puts_document(f, "eu", "days/off", "[1,2]");
+	puts_document(f, "eu/shop", "days/off", "[1,2,3]");
 	assert_int_equal(f->results->n_streams, 1);
 	catch_up(f, &eu);
-	assert_string_not_equal(sha_of(f, &eu), of_all);
-	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"), "size", 0), 5);
-	puts_document(f, "*", "days/off", "[3]");
+	assert_int_equal(size_of(&eu, "data *:days/off"), 3);
+	assert_int_equal(size_of(&eu, "data eu:days/off"), 5);
+	assert_int_equal(size_of(&eu, "data eu/shop:days/off"), 7);
 	catch_up(f, &us);
-	catch_up(f, &eu);
-	assert_string_not_equal(sha_of(f, &us), of_all);
-	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"), "size", 0), 5);
-	assert_up_to_date(f, &eu);
-	/* The global document reappears when the regional one is deleted. */
+	assert_int_equal(us.all.len, 2);
 	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"days/off\"}"));
 	catch_up(f, &eu);
-	assert_string_equal(sha_of(f, &eu), sha_of(f, &us));
-	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"*\",\"path\":\"days/off\"}"));
-	catch_up(f, &eu);
-	assert_int_equal(wire_get(eu.all, "data days/off").tag, VALUE_NULL);
+	assert_int_equal(wire_get(eu.all, "data eu:days/off").tag, VALUE_NULL);
 	assert_int_equal(eu.wholes, 1);
 	assert_up_to_date(f, &eu);
-	catch_up(f, &us);
-	assert_up_to_date(f, &us);
+}
+
+TEST(snapshot_pages_bundles_and_documents)
+{
+	static const char *const scopes[] = { "*", "eu", "eu/a", "eu/a-b", "eu/b", "eu-west",
+		"eu2/a" };
+	struct fixture *f = *state;
+	struct follower eu = { .region = "eu" };
+	struct value place = VALUE_UNDEF;
+
+	for (size_t i = 0; i < ARRAY_LEN(scopes); i++) {
+		push(f, scopes[i], 'a', true);
+		puts_document(f, scopes[i], "x", "{}");
+		puts_document(f, scopes[i], "y/z", "{}");
+	}
+	for (uint32_t n = 1; n <= 15; n++) {
+		place = apply_page(f, &eu, place, 1);
+		assert_int_equal(eu.all.len, n);
+	}
+	assert_false(value_defined(apply_page(f, &eu, place, 1)));
+	assert_int_equal(eu.all.len, 15);
+	assert_up_to_date(f, &eu);
 }
 
 /* Two users change the documents in one entry. */

@@ -1,30 +1,9 @@
-/* Tests external data documents: storage, merging and polled sources. */
+/* Tests external data documents: storage, versions and polled sources. */
 #include "common.h"
 
 #include "storage/state/data_history.h"
 
 TEST_FIXTURE(setup, teardown);
-
-static const char *
-external(struct fixture *f, const char *region, const char **ret_digest)
-{
-	struct state_view *view = view_of(f);
-	char digest[SHA256_HEX_SIZE];
-	struct buf text = { 0 };
-	struct value value;
-	const char *copy;
-
-	assert_int_equal(state_external(view, str_from_c(region), f->arena, &value, digest,
-			     &f->diag),
-	    OK);
-	state_view_close(view);
-	value_to_json(value, JSON_COMPACT, &text);
-	copy = arena_strdup(f->arena, buf_cstr(&text));
-	buf_fini(&text);
-	if (ret_digest != NULL)
-		*ret_digest = arena_strdup(f->arena, digest);
-	return copy;
-}
 
 static struct value
 document(struct fixture *f, const char *key)
@@ -32,28 +11,17 @@ document(struct fixture *f, const char *key)
 	return row_of(f, STATE_TABLE_DATA, key);
 }
 
-TEST(regional_document_shadows_global_one)
+/* Returns the text of a document, or "" if it has none. */
+static const char *
+content(struct fixture *f, const char *key)
 {
-	struct fixture *f = *state;
-	const char *none, *first, *second;
+	struct value row = document(f, key);
+	struct state_view *view = view_of(f);
+	struct buf text = { 0 };
 
-	assert_string_equal(external(f, "eu", &none), "{}");
-	assert_string_equal(none, "");
-	puts_document(f, "*", "services/degraded", "[\"payments\"]");
-	puts_document(f, "*", "calendar", "{\"freeze\":false}");
-	puts_document(f, "eu", "calendar", "{\"freeze\":true}");
-	assert_string_equal(external(f, "eu", &first),
-	    "{\"calendar\":"
-	    "{\"freeze\":true},\"services\":{\"degraded\":[\"payments\"]}}");
-	assert_string_equal(external(f, "us", &second),
-	    "{\"calendar\":"
-	    "{\"freeze\":false},\"services\":{\"degraded\":[\"payments\"]}}");
-	assert_string_equal(external(f, "*", &none), external(f, "us", NULL));
-	assert_string_equal(none, second);
-	assert_string_not_equal(first, second);
-	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"calendar\"}"));
-	IGNORE_RESULT(external(f, "eu", &first));
-	assert_string_equal(first, second);
+	IGNORE_RESULT(state_data_read(view, row, &text, NULL));
+	state_view_close(view);
+	return text.len == 0 ? "" : buf_move(f->arena, &text).p;
 }
 
 static bool
@@ -113,11 +81,11 @@ TEST(history_is_bounded_and_prefers_applied_versions)
 	for (int i = 2; i < 40; i++)
 		put_version(f, "a", i, i > 3);
 	assert_int_equal(count_blobs(f), DATA_VERSIONS_MAX);
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":3}");
+	assert_string_equal(content(f, "eu/a"), "3");
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ",\"version\":39"), ERR_REFUSED);
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), OK);
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), OK);
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	assert_string_equal(content(f, "eu/a"), "1");
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), ERR_NOTFOUND);
 	assert_int_equal(change(f, STATE_DELETE_DATA, "a", ",\"review\":{\"purge\":true}"), OK);
 	assert_int_equal(count_blobs(f), 0);
@@ -148,7 +116,7 @@ TEST(rollback_of_deletion_respects_nested_paths)
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), ERR_CONFLICT);
 	assert_int_equal(change(f, STATE_REJECT_DATA, "a/b", ""), OK);
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), OK);
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	assert_string_equal(content(f, "eu/a"), "1");
 }
 
 TEST(pruned_version_frees_its_blob)
@@ -164,34 +132,35 @@ TEST(pruned_version_frees_its_blob)
 		puts_document(f, "*", "a", arena_printf(f->arena, "%d", i));
 	}
 	assert_false(has_blob(f, first));
-	assert_string_equal(external(f, "x", NULL), "{\"a\":1}");
+	assert_string_equal(content(f, "*/a"), "1");
 	row = document(f, "*/a");
 	assert_text(row, "user", "1000@1");
 	/* Identical content is stored once. */
 	puts_document(f, "eu", "a", "1");
 	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"*\",\"path\":\"a\"}"));
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	assert_string_equal(content(f, "eu/a"), "1");
 	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"a\"}"));
 	assert_int_equal(apply(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"a\"}"))
 			     ->code,
 	    ERR_NOTFOUND);
 }
 
-TEST(nested_paths_conflict)
+TEST(nested_paths_conflict_within_a_scope)
 {
 	static const struct {
 		const char *region, *path;
 		enum err code;
 	} cases[] = {
 		{ "*", "a", ERR_CONFLICT },
-		{ "eu", "a", ERR_CONFLICT },
 		{ "*", "a/b/c", ERR_CONFLICT },
-		{ "eu", "a/b/c", ERR_CONFLICT },
+		{ "eu", "a/b/c", OK },
+		{ "eu/shop", "a", OK },
+		{ "eu/shop", "a/b", ERR_CONFLICT },
 		{ "*", "a/bc", OK },
-		{ "eu", "a/b", OK },
+		{ "eu", "a/b", ERR_CONFLICT },
 		{ "us", "x", OK },
 		{ "eu", "x/y", OK },
-		{ "*", "x", ERR_CONFLICT },
+		{ "*", "x", OK },
 	};
 	struct fixture *f = *state;
 
@@ -233,7 +202,7 @@ TEST(fetch_from_replaced_source_is_refused)
 	    json(f,
 		"{\"region\":\"*\",\"path\":\"a\","
 		"\"url\":\"http://x/\",\"every_ns\":5000000000}"));
-	assert_string_equal(external(f, "eu", NULL), "{}");
+	assert_string_equal(content(f, "*/a"), "");
 	row = document(f, "*/a");
 	pull = wire_u64_or(wire_get(row, "source"), "revision", 0);
 	assert_true(pull > 0);
@@ -246,7 +215,7 @@ TEST(fetch_from_replaced_source_is_refused)
 		more));
 	row = document(f, "*/a");
 	assert_text(wire_get(row, "error"), "text", "404");
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	assert_string_equal(content(f, "*/a"), "1");
 	assert_int_equal(put_document(f, "*", "a", "2", more)->code, OK);
 	row = document(f, "*/a");
 	assert_false(value_defined(wire_get(row, "error")));

@@ -6,8 +6,6 @@ TEST_FIXTURE(setup, teardown);
 TEST(deleting_all_bundles_falls_back_to_default)
 {
 	struct fixture *f = *state;
-	struct state_view *view;
-	struct value row;
 
 	push(f, "*", 'a', true);
 	push(f, "eu", 'b', true);
@@ -16,10 +14,8 @@ TEST(deleting_all_bundles_falls_back_to_default)
 	assert_int_equal(wire_u64_or(f->results->items[0].value, "removed", 0), 2);
 	assert_int_equal(f->results->n_streams, 1);
 	assert_false(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/1")));
-	view = view_of(f);
-	assert_int_equal(state_active(view, STR("eu"), f->arena, &row, NULL), OK);
-	assert_text(row, "region", "*");
-	state_view_close(view);
+	assert_false(value_defined(row_of(f, STATE_TABLE_ACTIVE, "eu")));
+	assert_true(value_defined(row_of(f, STATE_TABLE_ACTIVE, "*")));
 	assert_int_equal(apply(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
 	    ERR_NOTFOUND);
 }

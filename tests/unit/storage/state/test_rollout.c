@@ -72,6 +72,17 @@ expect_phase(struct fixture *f, uint64_t version, enum row_step step, enum row_p
 	assert_int_equal(row.rollout.phase, course);
 }
 
+/* Returns the `layers` of a decision by this version. */
+static const char *
+layers_of(struct fixture *f, uint64_t version)
+{
+	struct value row = row_of(f, STATE_TABLE_VERSION,
+	    arena_printf(f->arena, "eu/%llu", (unsigned long long)version));
+
+	return arena_printf(f->arena, "[{\"scope\":\"eu\",\"sha256\":\"" STR_FMT "\"}]",
+	    STR_ARG(wire_str_or(row, "sha256", STR(""))));
+}
+
 /* Returns true if a decision on the object with this activation is applied. */
 static bool
 decision_applies(struct fixture *f, const char *key, uint64_t version, uint64_t activation)
@@ -83,10 +94,10 @@ decision_applies(struct fixture *f, const char *key, uint64_t version, uint64_t 
 	    json(f,
 		"{\"rows\":[{\"kind\":\"target\","
 		"\"key\":\"%s\",\"revision\":%llu,\"activation\":%llu,\"version\":"
-		"%llu,\"tick\":%lld,\"desired\":%d}]}",
+		"%llu,\"tick\":%lld,\"desired\":%d,\"layers\":%s}]}",
 		key, (unsigned long long)number_of(f, STATE_TABLE_TARGET, key, "revision"),
 		(unsigned long long)activation, (unsigned long long)version, (long long)f->now,
-		2 + (int)version));
+		2 + (int)version, layers_of(f, version)));
 	assert_int_equal(r->code, OK);
 	return wire_u64_or(r->value, "applied", 0) == 1;
 }
@@ -407,9 +418,10 @@ TEST(rollback_ends_the_open_period)
 	    json(f,
 		"{\"rows\":[{\"kind\":\"circuit\",\"key\":\"%s\","
 		"\"revision\":%llu,\"activation\":%llu,\"version\":2,\"tick\":%lld,"
-		"\"circuit\":{\"state\":\"open\",\"open_until\":%lld}}]}",
+		"\"circuit\":{\"state\":\"open\",\"open_until\":%lld},\"layers\":%s}]}",
 		key, (unsigned long long)number_of(f, STATE_TABLE_CIRCUIT, key, "revision"),
-		(unsigned long long)active(f).activation, (long long)f->now, (long long)later));
+		(unsigned long long)active(f).activation, (long long)f->now, (long long)later,
+		layers_of(f, 2)));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), later);
 	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), active(f).time);

@@ -68,8 +68,8 @@ TEST(deletions_and_documents_are_reported_once)
 	put_target(f, "us/p/d/a", 1, 2);
 	puts_document(f, "eu", "x", "{}"); /* the upload also takes a revision */
 	puts_document(f, "eu", "x", "[]");
-	assert_string_equal(changes(f, "", 0, 99), "4 eu/p/d/a!, 5 us/p/d/a, 9 x, ");
-	assert_string_equal(changes(f, "eu", 0, 99), "4 eu/p/d/a!, 9 x, ");
+	assert_string_equal(changes(f, "", 0, 99), "4 eu/p/d/a!, 5 us/p/d/a, 9 eu:x, ");
+	assert_string_equal(changes(f, "eu", 0, 99), "4 eu/p/d/a!, 9 eu:x, ");
 }
 
 TEST(bundles_and_documents_are_reported_by_region)
@@ -78,7 +78,7 @@ TEST(bundles_and_documents_are_reported_by_region)
 
 	push(f, "eu", 'a', true);
 	puts_document(f, "eu", "x/y", "{}");
-	assert_string_equal(changes(f, "eu", 0, 9), "2 eu, 4 x/y, ");
+	assert_string_equal(changes(f, "eu", 0, 9), "2 eu, 4 eu:x/y, ");
 }
 
 /* A new region's stream continues that of "*", so there is no gap. */
