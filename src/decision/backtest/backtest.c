@@ -261,11 +261,11 @@ decide(struct backtest *c, struct backtest_target *target)
 	c->tick.queried = value_defined(target->queried) ? value_object_from(&queried, 1) :
 							   VALUE_UNDEF;
 	arena_reset(c->tick_arena);
-	baseline = advance(c, target, &target->baseline, c->baseline, &result);
+	baseline = advance(c, target, &target->baseline, target->policies.baseline, &result);
 	needed = baseline.failure != TICK_OK ?
 	    0 :
 	    MIN(MAX(result.proposed, result.spec.min), result.spec.max);
-	candidate = advance(c, target, &target->candidate, c->candidate, &result);
+	candidate = advance(c, target, &target->candidate, target->policies.candidate, &result);
 	difference_of_target(&baseline, &candidate, NULL, baseline.desired, &difference);
 	/* Replicas that only wait for a scale-in are not needed. Nor are more than really
 	 * ran: recorded latency does not fall when the model scales out. */
@@ -291,8 +291,8 @@ evaluate_circuit(struct backtest *c, struct backtest_circuit *circuit)
 	struct policy_active versions[] = { c->tick.active, c->tick.active };
 	struct difference d;
 
-	versions[SIDE_BASELINE].policy = c->baseline;
-	versions[SIDE_CANDIDATE].policy = c->candidate;
+	versions[SIDE_BASELINE].policy = circuit->policies.baseline;
+	versions[SIDE_CANDIDATE].policy = circuit->policies.candidate;
 	arena_reset(c->tick_arena);
 	difference_of_circuit(&c->tick, circuit->raw, versions, false, c->tick_arena, &d);
 	comparison_add(c->comparison, circuit->key, &d);
@@ -304,14 +304,14 @@ evaluate_circuit(struct backtest *c, struct backtest_circuit *circuit)
 }
 
 static void
-watch(struct backtest *c, enum row_object kind, struct value row)
+watch(struct backtest *c, struct backtest_policies policies, enum row_object kind, struct value row)
 {
 	struct window_watch watch;
 
 	arena_reset(c->tick_arena);
-	if (pipeline_subscription(c->baseline, kind, row, c->tick_arena, &watch))
+	if (pipeline_subscription(policies.baseline, kind, row, c->tick_arena, &watch))
 		window_store_watch(c->windows, &watch);
-	if (pipeline_subscription(c->candidate, kind, row, c->tick_arena, &watch))
+	if (pipeline_subscription(policies.candidate, kind, row, c->tick_arena, &watch))
 		window_store_watch(c->windows, &watch);
 }
 
@@ -322,9 +322,9 @@ refresh_subscriptions(struct backtest *c, int64_t tick_s)
 	window_store_expire(c->windows, tick_s);
 	window_store_watch_begin(c->windows);
 	for (size_t i = 0; i < c->n_targets; i++)
-		watch(c, ROW_TARGET, c->targets[i].row.raw);
+		watch(c, c->targets[i].policies, ROW_TARGET, c->targets[i].row.raw);
 	for (size_t i = 0; i < c->circuits.n; i++)
-		watch(c, ROW_CIRCUIT, c->circuits.items[i].raw);
+		watch(c, c->circuits.items[i].policies, ROW_CIRCUIT, c->circuits.items[i].raw);
 	window_store_watch_end(c->windows);
 }
 
@@ -540,16 +540,83 @@ backtest_add_circuits(struct backtest *c, struct value circuits, struct diag *di
 	return OK;
 }
 
-void
-backtest_begin(struct backtest *c, const struct policy *baseline, const struct policy *candidate)
+static void
+prepare_ticks(struct backtest *c)
 {
-	c->baseline = baseline != NULL ? baseline : policy_default();
-	c->candidate = candidate;
 	c->tick = tick_init(c->windows, 0, c->options.period_s * NS_PER_S,
-	    &(struct policy_active){ .version = 1, .activation = 1, .external = c->external });
+	    &(struct policy_active){ .version = 1, .activation = 1 });
 	c->tick.learn = true;
 	c->tick.scratch = arena_new();
 	refresh_subscriptions(c, c->options.from_s);
+}
+
+void
+backtest_begin(struct backtest *c, const struct policy *baseline, const struct policy *candidate)
+{
+	const struct backtest_policies policies = { baseline != NULL ? baseline : policy_default(),
+		candidate };
+
+	c->baseline = policies.baseline;
+	for (size_t i = 0; i < c->n_targets; i++)
+		c->targets[i].policies = policies;
+	for (size_t i = 0; i < c->circuits.n; i++)
+		c->circuits.items[i].policies = policies;
+	prepare_ticks(c);
+}
+
+/* The state of backtest_begin_layers(). */
+struct compilation {
+	const struct backtest_layers *layers;
+	struct policy_cache *cache;
+	struct map by_scope; /* Maps the text of a scope to its struct backtest_policies. */
+};
+
+static const struct policy *
+compile(struct backtest *c, struct compilation *compilation, const struct catalog *catalog,
+    struct scope scope)
+{
+	struct policy *policy = policy_cache_get(compilation->cache, catalog, scope,
+	    compilation->layers->reader);
+
+	if (policy == NULL)
+		return policy_default();
+	avec_push(c->arena, &c->compiled, policy);
+	return policy;
+}
+
+static struct backtest_policies
+policies_of(struct backtest *c, struct compilation *compilation, struct scope scope)
+{
+	struct str name = str_from_c(scope_text(c->arena, scope));
+	struct backtest_policies *policies = map_get(&compilation->by_scope, name);
+
+	if (policies == NULL) {
+		policies = arena_alloc(c->arena, sizeof(*policies));
+		policies->baseline = compile(c, compilation, compilation->layers->baseline, scope);
+		policies->candidate = compile(c, compilation, compilation->layers->candidate,
+		    scope);
+		IGNORE_RESULT(map_put(&compilation->by_scope, name, policies));
+	}
+	return *policies;
+}
+
+void
+backtest_begin_layers(struct backtest *c, const struct backtest_layers *layers)
+{
+	struct compilation compilation = { .layers = layers, .cache = policy_cache_new() };
+
+	c->baseline = policies_of(c, &compilation, layers->scope).baseline;
+	for (size_t i = 0; i < c->n_targets; i++)
+		c->targets[i].policies = policies_of(c, &compilation,
+		    scope_parse(c->targets[i].key));
+	for (size_t i = 0; i < c->circuits.n; i++) {
+		struct backtest_circuit *circuit = &c->circuits.items[i];
+
+		circuit->policies = policies_of(c, &compilation, scope_parse(circuit->key));
+	}
+	map_fini(&compilation.by_scope);
+	policy_cache_free(compilation.cache);
+	prepare_ticks(c);
 }
 
 static void
@@ -569,6 +636,8 @@ backtest_free(struct backtest *c)
 		series_fini(&c->targets[i].candidate);
 		arena_free(c->targets[i].query_arena);
 	}
+	for (size_t i = 0; i < c->compiled.n; i++)
+		policy_free(c->compiled.items[i]);
 	map_fini(&c->targets_by_key);
 	change_log_fini(&c->changes);
 	comparison_free(c->comparison);

@@ -1,5 +1,5 @@
 /* Backtesting: computes what a baseline and a candidate policy would have decided
- * for a region.
+ * for some objects.
  *
  * Both receive the recorded metrics, tick by tick, through the production
  * pipeline. Each has its own guard state and replica counts, and its decisions
@@ -9,7 +9,7 @@
  *
  *   backtest_new          current targets, with their bounds and settings
  *   backtest_add_history  history rows in time order
- *   backtest_begin        the two policies
+ *   backtest_begin_layers the two catalogs; or backtest_begin, with two policies
  *   backtest_add_metrics  metric blocks in time order; evaluates the ticks
  *   backtest_end
  *   backtest_judge        for a rollout
@@ -19,6 +19,7 @@
 #pragma once
 
 #include "decision/driver/driver.h"
+#include "decision/policy/policy_cache.h"
 
 enum {
 	BACKTEST_TARGETS_MAX = 20000, /* The same limit applies to circuits. */
@@ -56,6 +57,10 @@ struct backtest_series { /* A recorded or modeled replica count over time. */
 	struct forecaster *forecaster; /* NULL before the first tick. */
 };
 
+struct backtest_policies { /* Those of one namespace. NULL stands for no bundle. */
+	const struct policy *baseline, *candidate;
+};
+
 struct backtest_target {
 	struct str key;
 	struct backtest_series recorded, baseline, candidate;
@@ -64,6 +69,7 @@ struct backtest_target {
 	struct backtest_divergence first, last;
 	/* The remaining fields are internal. */
 	struct row_target row;
+	struct backtest_policies policies;
 	bool decided; /* A recorded decision set the initial count. */
 	uint32_t observed; /* Observed replicas; UINT32_MAX = unknown. */
 	struct value queried;
@@ -120,7 +126,18 @@ bool backtest_lacks_decision(const struct backtest *backtest, struct str key);
 /* Returns the digest of the external documents at the last checkpoint, or "". */
 const char *backtest_external_digest(const struct backtest *backtest);
 
-/* Sets the policies, which are borrowed. A NULL baseline is the built-in policy. */
+/* The bundles and documents on both sides. Usually they differ only in the bundle of `scope`. */
+struct backtest_layers {
+	struct scope scope; /* backtest_judge() applies the `deny` rules of its baseline. */
+	const struct catalog *baseline, *candidate;
+	struct blob_reader reader;
+};
+
+/* Compiles both policies for the namespace of each object. It borrows nothing. Add the circuits
+ * first. */
+void backtest_begin_layers(struct backtest *backtest, const struct backtest_layers *layers);
+/* Gives all objects the same two policies, which are borrowed. A NULL baseline is the built-in
+ * policy. */
 void backtest_begin(struct backtest *backtest, const struct policy *baseline,
     const struct policy *candidate);
 /* Ingests complete metric blocks and evaluates the ticks before them. Returns

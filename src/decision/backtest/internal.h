@@ -8,6 +8,7 @@
 struct backtest_circuit {
 	struct str key;
 	struct value raw;
+	struct backtest_policies policies;
 	bool baseline_open, candidate_open; /* At the latest tick. */
 };
 
@@ -23,7 +24,8 @@ struct backtest {
 	char external[SHA256_HEX_SIZE];
 	struct window_store *windows;
 	struct tick tick;
-	const struct policy *baseline, *candidate;
+	const struct policy *baseline; /* That of the whole scope, for the verdict. */
+	VEC(struct policy *) compiled; /* The policies that the backtest owns. */
 	struct comparison *comparison;
 	uint64_t seconds; /* Replayed so far. */
 	int64_t next_s; /* Time of the next tick. */
