@@ -24,6 +24,7 @@
 #include "controller/agents/registry.h"
 #include "controller/agents/server.h"
 #include "controller/bundles/poller.h"
+#include "controller/bundles/stored_tests.h"
 #include "controller/bundles/service.h"
 #include "controller/config/config.h"
 #include "controller/dashboard/dashboard.h"
@@ -79,6 +80,7 @@ struct controller {
 	struct agent_server *agents;
 	struct bundle_service *bundles;
 	struct source_poller *poller;
+	struct test_monitor *test_monitor;
 	struct backtester *backtester;
 	struct evaluator *evaluator;
 	struct health *health;
@@ -261,6 +263,7 @@ on_leadership_transferred(void *data)
 	health_stop(c->health);
 	evaluator_stop(c->evaluator);
 	source_poller_stop(c->poller);
+	test_monitor_stop(c->test_monitor);
 	backtester_stop(c->backtester);
 	lease_service_stop(c->leases);
 	prometheus_stop(c->prometheus);
@@ -375,6 +378,7 @@ start_policy_services(struct controller *c, struct diag *diag)
 	c->prometheus = prometheus_new(rt, c->replica);
 	c->bundles = bundle_service_new(rt, c->replica, c->rpc, c->windows, c->prometheus);
 	c->poller = source_poller_start(c->bundles);
+	c->test_monitor = test_monitor_start(c->bundles);
 	c->backtester = backtester_start(rt, c->replica, c->windows);
 	c->evaluator = evaluator_start(rt, c->replica, c->windows, c->prometheus, &logger);
 	return OK;
@@ -395,6 +399,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 				     .prometheus = c->prometheus,
 				     .registry = c->registry,
 				     .leases = c->leases,
+				     .test_monitor = c->test_monitor,
 				     .status_cache = evaluator_status_cache(c->evaluator) },
 	    c->rpc);
 	c->notifier = notifier_start(rt, c->replica, c->rpc, c->health);

@@ -28,10 +28,14 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/server.c \
 	src/controller/agents/server.h \
 	src/controller/agents/server_internal.h \
+	src/controller/bundles/document_readers.c \
+	src/controller/bundles/document_readers.h \
 	src/controller/bundles/documents.c \
 	src/controller/bundles/dry_run.c \
 	src/controller/bundles/dry_run_findings.c \
 	src/controller/bundles/dry_run_findings.h \
+	src/controller/bundles/dry_run_policies.c \
+	src/controller/bundles/dry_run_policies.h \
 	src/controller/bundles/dry_run.h \
 	src/controller/bundles/internal.h \
 	src/controller/bundles/poller.c \
@@ -51,6 +55,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/specs.c \
 	src/controller/bundles/staging.c \
 	src/controller/bundles/staging.h \
+	src/controller/bundles/stored_tests.c \
+	src/controller/bundles/stored_tests.h \
 	src/controller/bundles/validate.c \
 	src/controller/bundles/validate.h \
 	src/controller/config/config.c \

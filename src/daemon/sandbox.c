@@ -90,6 +90,14 @@ limit_child(const struct sandbox_limits *limits)
 	sandbox_limit_cpu(limits->cpu_s);
 }
 
+void
+sandbox_flush(struct buf *out)
+{
+	if (file_write_all(STDOUT_FILENO, out->data, out->len, NULL) != OK)
+		_exit(1);
+	buf_clear(out);
+}
+
 static _Noreturn void
 run_confined(sandbox_fn *fn, void *data, const char *readable_dir)
 {
@@ -98,7 +106,8 @@ run_confined(sandbox_fn *fn, void *data, const char *readable_dir)
 	limit_memory();
 	confine_process(readable_dir);
 	fn(data, &out);
-	_exit(file_write_all(STDOUT_FILENO, out.data, out.len, NULL) != OK);
+	sandbox_flush(&out);
+	_exit(0);
 }
 
 /* Executes this program again as `name`. The environment may hold secrets, so

@@ -1,15 +1,15 @@
-/* Admission of data documents: parses them, validates them against the active
- * bundles and commits them.
+/* Admission of data documents: parses them, validates them against the bundle of their own scope
+ * and commits them.
  *
- * A document is rejected, and the previous one kept, if it makes a test of an
- * active bundle fail or conflicts with its rules. A bundle's tests thus act as
- * the schema of its documents. A put or deletion that does not pass the dry run is
+ * A document is rejected, and the previous one kept, if it makes a test of that bundle fail or
+ * conflicts with its rules. A bundle's tests thus act as the schema of its documents. The tests of
+ * inner scopes block nothing (stored_tests.h). A put or deletion that does not pass the dry run is
  * stored as a held version, which has no effect until it is approved. */
 #include <stdio.h>
 
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
-#include "controller/bundles/validate.h"
+#include "controller/bundles/stored_tests.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
 #include "rego/tool.h"
@@ -83,17 +83,20 @@ parse_text(struct submission *submission, const struct json_limits *limits, stru
 }
 
 static bool
-parse_document(struct submission *submission, struct value *ret)
+parse_document(struct submission *submission)
 {
-	static const struct json_limits limits = { .bytes = STATE_DATA_MAX,
-		.depth = STATE_DATA_DEPTH_MAX };
 	const struct document *d = &submission->document;
+	const struct json_limits limits = {
+		.bytes = d->namespace.len == 0 ? STATE_DATA_MAX : STATE_NAMESPACE_DATA_MAX,
+		.depth = STATE_DATA_DEPTH_MAX,
+	};
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (d->text.len > STATE_DATA_MAX) {
-		validation_fail(&submission->validation, ERR_LIMIT, "%s: larger than %d bytes",
-		    d->from, STATE_DATA_MAX);
+	if (d->text.len > limits.bytes) {
+		validation_fail(&submission->validation, ERR_LIMIT, "%s: larger than %zu bytes%s",
+		    d->from, (size_t)limits.bytes,
+		    d->namespace.len == 0 ? "" : ", the limit for a document of a namespace");
 		return false;
 	}
 	if (parse_text(submission, &limits, &v, &diag) != OK) {
@@ -102,7 +105,7 @@ parse_document(struct submission *submission, struct value *ret)
 	}
 	value_to_json(v, JSON_COMPACT, &submission->json);
 	/* Parse the canonical JSON, so that the limits also apply to YAML input. */
-	if (value_from_json(submission->arena, buf_str(&submission->json), &limits, ret, &diag) !=
+	if (value_from_json(submission->arena, buf_str(&submission->json), &limits, &v, &diag) !=
 	    OK) {
 		validation_fail(&submission->validation, ERR_LIMIT, "%s: %s", d->from, diag.text);
 		return false;
@@ -112,119 +115,99 @@ parse_document(struct submission *submission, struct value *ret)
 	return true;
 }
 
-/* The validation of one document against all regions that would see it. */
-struct region_check {
-	struct submission *submission;
-	struct state_view *view; /* NULL while tests run */
-	struct arena *arena;
-	struct data_change change;
-	VEC(const char *) done; /* pairs of bundle and data digests already validated */
-};
-
-static bool
-mark_validated(struct region_check *check, struct str sha256, const char *digest)
-{
-	const char *both = arena_printf(check->arena, STR_FMT " %s", STR_ARG(sha256), digest);
-
-	for (size_t i = 0; i < check->done.n; i++)
-		if (strcmp(check->done.items[i], both) == 0)
-			return true;
-	avec_push(check->arena, &check->done, both);
-	return false;
-}
-
-/* Runs the tests of one stored bundle. `label` describes it in an error. */
+/* Runs the tests of one version of the scope's bundle. `status` describes it in an error. */
 static enum err
-validate_with_bundle(struct region_check *check, struct str sha256, struct value external,
-    const char *label, struct diag *diag)
+test_version(struct submission *submission, const struct catalog *catalog, uint64_t version,
+    struct str sha256, const char *status, struct diag *diag)
 {
-	struct submission *submission = check->submission;
-	struct buf archive = { 0 };
-	uint64_t size;
-	enum err e = state_bundle_read(check->view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size,
-	    diag);
+	const struct scope scope = SCOPE_OF(submission->document);
+	const struct stored_test test = { .catalog = catalog,
+		.bundle = { .scope = scope, .sha256 = sha256 },
+		.new_sha256 = str_from_c(submission->sha256),
+		.new_json = buf_str(&submission->json) };
+	enum err e;
 
-	/* An open view can block the writes of all regions, and tests take long. */
-	state_view_close(check->view);
-	check->view = NULL;
-	if (e == OK)
-		validate_bundle(&submission->validation, buf_str(&archive), external);
-	buf_fini(&archive);
-	if (e != OK)
-		return e;
+	if (sha256.len == 0 || submission->validation.code != OK)
+		return OK;
+	e = stored_test_run(submission->service->replica, &test, &submission->validation, diag);
 	if (submission->validation.code != OK)
-		buf_printf(&submission->validation.error, "\n(%s, with this document)", label);
-	return replica_open_view(submission->service->replica, &check->view, diag);
-}
-
-static enum err
-validate_for_region(struct region_check *check, struct str region, struct diag *diag)
-{
-	char digest[SHA256_HEX_SIZE];
-	struct value row, external;
-	struct row_active active;
-	enum err e = state_active(check->view, region, check->arena, &row, diag);
-
-	if (e == OK)
-		e = state_external_after(check->view, region, &check->change, check->arena,
-		    &external, diag);
-	if (e != OK)
-		return e == ERR_NOTFOUND ? OK : e; /* No bundle would see the document. */
-	e = state_external(check->view, region, check->arena, NULL, digest, diag);
-	row_active_read(row, &active);
-	if (e == OK && !mark_validated(check, active.sha256, digest))
-		e = validate_with_bundle(check, active.sha256, external,
-		    arena_printf(check->arena, "bundle version %llu, active in region " STR_FMT,
-			(unsigned long long)active.version, STR_ARG(region)),
-		    diag);
-	if (e != OK || check->submission->validation.code != OK ||
-	    !state_rollout_in_progress(&active.rollout))
-		return e;
-	return validate_with_bundle(check, active.rollout.sha256, external,
-	    arena_printf(check->arena, "bundle version %llu, being rolled out in region " STR_FMT,
-		(unsigned long long)active.rollout.version, STR_ARG(region)),
-	    diag);
-}
-
-static enum err
-validate_for_regions(struct region_check *check, struct diag *diag)
-{
-	struct str region = check->submission->document.region;
-	struct value regions = value_array(NULL, 0);
-	enum err e = OK;
-
-	if (str_eq_c(region, "*"))
-		e = state_regions(check->view, check->arena, &regions, diag);
-	if (e == OK)
-		e = validate_for_region(check, region, diag);
-	for (uint32_t i = 0; e == OK && i < regions.len && check->submission->validation.code == OK;
-	     i++)
-		e = validate_for_region(check, value_str(regions.items[i]), diag);
+		buf_printf(&submission->validation.error,
+		    "\n(bundle version %llu, %s in %s, with this document)",
+		    (unsigned long long)version, status, scope_describe(submission->arena, scope));
 	return e;
 }
 
-static struct str
-document_key(struct arena *arena, struct str region, struct str path)
+/* Runs the tests of the scope's active bundle, and of the candidate of its rollout. */
+static enum err
+test_own_scope(struct submission *submission, const struct catalog_document *change,
+    struct diag *diag)
 {
-	return str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(region), STR_ARG(path)));
+	struct arena *arena = submission->arena;
+	struct value row = VALUE_UNDEF;
+	struct row_active active;
+	struct state_view *view;
+	struct catalog catalog;
+	enum err e = replica_open_view(submission->service->replica, &view, diag);
+
+	if (e != OK)
+		return e;
+	e = state_get_in_scope(view, STATE_TABLE_ACTIVE, change->scope, STR(""), arena, &row, diag);
+	if (e == OK)
+		e = state_catalog(view, change->scope, arena, &catalog, diag);
+	state_view_close(view);
+	if (e != OK)
+		return e == ERR_NOTFOUND ? OK : e;
+	row_active_read(row, &active);
+	catalog_set_document(arena, &catalog, *change);
+	e = test_version(submission, &catalog, active.version, active.sha256, "active", diag);
+	if (e != OK || !state_rollout_in_progress(&active.rollout))
+		return e;
+	return test_version(submission, &catalog, active.rollout.version, active.rollout.sha256,
+	    "being rolled out", diag);
 }
 
-static void
-run_dry_run(struct submission *submission, const struct data_change *change, struct value row)
+/* Returns the peaks from the dry run of the document's active version, or undefined. */
+static struct value
+read_peaks(const struct submission *submission)
 {
 	const struct document *d = &submission->document;
+	struct value row = VALUE_UNDEF;
 	struct data_history history;
+	struct state_view *view;
 
+	if (replica_open_view(submission->service->replica, &view, NULL) == OK) {
+		IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_DATA_HISTORY, SCOPE_OF(*d),
+		    d->path, submission->arena, &row, NULL));
+		state_view_close(view);
+	}
 	data_history_read(row, &history);
-	submission->dry_run = dry_run(&(struct dry_run_options){ .service = submission->service,
-					  .region = d->region,
-					  .document = change,
-					  .peaks = history.peaks,
-					  .queried = submission->queried,
-					  .request = d->request },
-	    submission->arena);
+	return history.peaks;
+}
+
+static enum err
+run_dry_run(struct submission *submission, const struct catalog_document *change, struct diag *diag)
+{
+	const struct document *d = &submission->document;
+	struct document_readers readers;
+	const struct dry_run_options options = { .service = submission->service,
+		.scope = change->scope,
+		.document = change,
+		.content = buf_str(&submission->json),
+		.readers = &readers,
+		.peaks = read_peaks(submission),
+		.queried = submission->queried,
+		.request = d->request };
+	enum err e = document_readers_find(submission->service->replica, change, submission->arena,
+	    &readers, diag);
+
+	if (e != OK)
+		return e;
+	if (readers.warning != NULL && !d->deletion && d->request != NULL)
+		request_add_note(d->request, "%s", readers.warning);
+	submission->dry_run = dry_run(&options, submission->arena);
 	submission->unchanged = submission->dry_run.may_pass_later && d->undecided != NULL &&
 	    strcmp(d->undecided, submission->sha256) == 0;
+	return OK;
 }
 
 static void
@@ -232,29 +215,20 @@ validate_job(void *data)
 {
 	struct submission *submission = data;
 	const struct document *d = &submission->document;
-	struct region_check check = { .submission = submission,
-		.change = { REGION_SCOPE(d->region), d->path, VALUE_UNDEF } };
-	struct value history = VALUE_UNDEF;
+	struct catalog_document change = { SCOPE_OF(*d), d->path };
 	struct diag diag = { 0 };
-	enum err e;
+	enum err e = OK;
 
-	if (!d->deletion &&
-	    (!parse_document(submission, &check.change.value) || submission->unchanged))
-		return;
-	e = replica_open_view(submission->service->replica, &check.view, &diag);
-	if (e == OK) {
-		check.arena = arena_new();
-		IGNORE_RESULT(state_get(check.view, STATE_TABLE_DATA_HISTORY,
-		    document_key(check.arena, d->region, d->path), submission->arena, &history,
-		    NULL));
-		e = d->deletion ? OK : validate_for_regions(&check, &diag);
-		arena_free(check.arena);
-		state_view_close(check.view);
+	if (!d->deletion) {
+		if (!parse_document(submission) || submission->unchanged)
+			return;
+		change.sha256 = str_from_c(submission->sha256);
+		e = test_own_scope(submission, &change, &diag);
 	}
+	if (e == OK && submission->validation.code == OK)
+		e = run_dry_run(submission, &change, &diag);
 	if (e != OK)
 		validation_fail(&submission->validation, e, "%s", diag.text);
-	if (submission->validation.code == OK)
-		run_dry_run(submission, &check.change, history);
 }
 
 /* Commit, on the event loop */
@@ -288,12 +262,12 @@ finish_held(struct submission *submission, const struct held_change *held)
 {
 	const struct document *d = &submission->document;
 	const struct str settings = submission->dry_run.settings;
-	const char *args = arena_printf(submission->arena,
-	    STR_FMT " --region '" STR_FMT "' --version %llu", STR_ARG(d->path), STR_ARG(d->region),
+	const char *args = arena_printf(submission->arena, STR_FMT " %s --version %llu",
+	    STR_ARG(d->path), scope_flags(submission->arena, SCOPE_OF(*d)),
 	    (unsigned long long)held->version);
 
-	log_warn("held document change: region=" STR_FMT " path=" STR_FMT " reason=" STR_FMT,
-	    STR_ARG(d->region), STR_ARG(d->path), STR_ARG(held->reason));
+	log_warn("held document change: scope=" SCOPE_FMT " path=" STR_FMT " reason=" STR_FMT,
+	    SCOPE_ARG(SCOPE_OF(*d)), STR_ARG(d->path), STR_ARG(held->reason));
 	finish(submission, d->pull != 0 ? OK : ERR_HELD,
 	    arena_printf(submission->arena,
 		"the change is held and has no effect yet: " STR_FMT "\n"
@@ -357,7 +331,8 @@ propose(struct submission *submission)
 	enum err e;
 
 	command.args = wire_object(submission->arena,
-	    ARGS_FIELDS(put_data, .region = value_string(d->region), .path = value_string(d->path),
+	    ARGS_FIELDS(put_data, .region = value_string(d->region),
+		.namespace = row_text(d->namespace), .path = value_string(d->path),
 		.sha256 = d->deletion ? VALUE_UNDEF : value_string_c(submission->sha256),
 		.size = d->deletion ? VALUE_UNDEF :
 				      wire_u64(submission->arena, submission->json.len),
@@ -407,8 +382,8 @@ on_validated(void *data)
 		propose(submission);
 	else
 		blob_upload_start(submission->service->replica, submission->arena, d->principal,
-		    &(struct blob_range){
-			submission->sha256, buf_str(&submission->json), 0, d->region },
+		    &(struct blob_range){ submission->sha256, buf_str(&submission->json), 0,
+			d->region, d->namespace },
 		    on_uploaded, submission);
 }
 
@@ -427,6 +402,7 @@ document_submit(struct bundle_service *service, const struct document *document,
 		.data = data };
 	validation_init(&submission->validation);
 	d->region = str_copy(arena, document->region);
+	d->namespace = str_copy(arena, document->namespace);
 	d->path = str_copy(arena, document->path);
 	d->principal = str_copy(arena, document->principal);
 	d->client = str_copy(arena, document->client);
@@ -442,7 +418,8 @@ document_submit(struct bundle_service *service, const struct document *document,
 		d->undecided = arena_strdup(arena, document->undecided);
 	document_args_read(d->request == NULL ? VALUE_UNDEF : d->request->args, &submission->args);
 	IGNORE_RESULT(prometheus_latest(service->prometheus, arena, &submission->queried));
-	if (net_pool_submit_for(service->rt->background_pool, d->region, validate_job, on_validated,
+	if (net_pool_submit_for(service->rt->background_pool,
+		str_from_c(scope_text(arena, SCOPE_OF(*d))), validate_job, on_validated,
 		submission) == OK)
 		return OK;
 	validation_fini(&submission->validation);
@@ -464,10 +441,15 @@ on_submitted(enum err code, const char *text, struct value result, uint64_t revi
 		request_done(request, result, revision);
 }
 
-static struct str
-region_or_default(const struct request *request)
+/* A request without a region is for "*". */
+static struct scope
+request_scope(const struct request *request)
 {
-	return request->routing.region.p != NULL ? request->routing.region : STR("*");
+	struct scope scope = SCOPE_OF(request->routing);
+
+	if (scope.region.p == NULL)
+		scope.region = STR("*");
+	return scope;
 }
 
 /* Submits the request's body as the document, or a deletion. */
@@ -476,8 +458,10 @@ submit_request(struct request *request, bool deletion)
 {
 	const struct document_args args = get_document_args(request);
 	struct str from = args.from.p != NULL ? args.from : STR("(document)");
+	const struct scope scope = request_scope(request);
 	struct document document = {
-		.region = region_or_default(request),
+		.region = scope.region,
+		.namespace = scope.namespace,
 		.path = args.path,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
@@ -493,7 +477,7 @@ submit_request(struct request *request, bool deletion)
 	struct diag diag = { 0 };
 	enum err e;
 
-	e = state_name_check(document.region, "region", true, &diag);
+	e = state_scope_check(scope, &diag);
 	if (e == OK)
 		e = state_path_check(document.path, &diag);
 	if (e == OK && !deletion)
@@ -502,8 +486,8 @@ submit_request(struct request *request, bool deletion)
 		request_fail_diag(request, &diag);
 	else if (document_submit(request->service, &document, on_submitted, request) != OK)
 		request_fail(request, ERR_BUSY,
-		    "the validation queue of region " STR_FMT " is full: try again later",
-		    STR_ARG(document.region));
+		    "the validation queue of %s is full: try again later",
+		    scope_describe(request->arena, scope));
 }
 
 static void
@@ -526,9 +510,11 @@ list_versions(struct request *request, struct state_view *view, struct value *re
 	struct arena *arena = request->arena;
 	struct data_history history;
 	struct value row, *items;
-	enum err e = state_data_history(view, REGION_SCOPE(region_or_default(request)),
-	    get_document_args(request).path, arena, &row, diag);
+	enum err e = state_scope_check(request_scope(request), diag);
 
+	if (e == OK)
+		e = state_data_history(view, request_scope(request),
+		    get_document_args(request).path, arena, &row, diag);
 	if (e != OK)
 		return e;
 	data_history_read(row, &history);
@@ -574,8 +560,7 @@ get_shown(struct request *request, struct state_view *view, struct value *ret, s
 	enum err e;
 
 	if (args.version == 0)
-		return state_get(view, STATE_TABLE_DATA,
-		    document_key(request->arena, region_or_default(request), args.path),
+		return state_get_in_scope(view, STATE_TABLE_DATA, request_scope(request), args.path,
 		    request->arena, ret, diag);
 	e = list_versions(request, view, &versions, diag);
 	for (uint32_t i = 0; e == OK && i < versions.len; i++) {
@@ -593,6 +578,48 @@ get_shown(struct request *request, struct state_view *view, struct value *ret, s
 			     STR_ARG(args.path), (unsigned long long)args.version);
 }
 
+/* Returns true if the caller has a role in the document's scope. */
+static bool
+is_member(const struct request *request)
+{
+	const struct scope scope = request_scope(request);
+
+	return state_access_role(request->access, scope.region, scope.namespace) >= ROW_VIEWER;
+}
+
+/* A role in an inner scope allows reading what the bundle of every namespace there can read: the
+ * active version of a shared document. */
+static enum err
+authorize_show(const struct request *request, struct diag *diag)
+{
+	const struct document_args args = get_document_args(request);
+	const struct scope scope = request_scope(request);
+	const struct str regions = scope_level(scope) == LEVEL_GLOBAL ? STR("") : scope.region;
+	bool is_shared = scope_level(scope) != LEVEL_NAMESPACE &&
+	    (str_eq_c(args.path, SHARED_DOCUMENTS) ||
+		str_is_below(args.path, STR(SHARED_DOCUMENTS)));
+	enum err e = state_scope_check(scope, diag);
+
+	if (e != OK || is_member(request))
+		return e;
+	if (is_shared && args.version == 0 &&
+	    state_access_any_role(request->access, regions) >= ROW_VIEWER)
+		return OK;
+	return err_set(diag, ERR_DENIED,
+	    "data show requires the role viewer in %s; " STR_FMT
+	    " has no role there. A role in an inner scope shows only the active documents under %s/",
+	    scope_describe(request->arena, scope), STR_ARG(request->principal), SHARED_DOCUMENTS);
+}
+
+/* The other fields name users and sources, and the objects of any team that hold a version. */
+static struct value
+public_fields(struct arena *arena, const struct row_document *row)
+{
+	return ROW_WRITE(arena, document, .region = value_string(row->region),
+	    .path = value_string(row->path), .sha256 = row_text(row->sha256),
+	    .size = wire_u64(arena, row->size), .version = wire_u64(arena, row->version));
+}
+
 /* Handles "data show": responds with the row and the document. */
 static void
 run_data_show(struct request *request)
@@ -602,14 +629,18 @@ run_data_show(struct request *request)
 	struct buf json = { 0 };
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = replica_open_view(request->replica, &view, &diag);
+	enum err e = authorize_show(request, &diag);
 
+	if (e == OK)
+		e = replica_open_view(request->replica, &view, &diag);
 	if (e == OK) {
 		e = get_shown(request, view, &row, &diag);
 		row_document_read(row, &document);
 		if (e == OK && document.sha256.len != 0)
 			e = state_data_read(view, row, &json, &diag);
 		state_view_close(view);
+		if (e == OK && !is_member(request))
+			row = public_fields(request->arena, &document);
 	}
 	if (e == OK && json.len != 0)
 		e = value_from_json(request->arena, buf_str(&json), NULL, &value, &diag);
@@ -625,11 +656,14 @@ run_data_show(struct request *request)
 }
 
 const struct rpc_command document_commands[] = {
-	{ "data put", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_put, document_args_specs },
-	{ "data delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_delete,
+	{ "data put", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_data_put,
 	    document_args_specs },
-	{ "data history", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_data_history,
+	{ "data delete", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_data_delete,
 	    document_args_specs },
-	{ "data show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_data_show, document_args_specs },
+	{ "data history", ROW_VIEWER, SCOPE_NAMESPACE, ROUTE_READ, run_data_history,
+	    document_args_specs },
+	/* The handler checks the scope, because shared documents need only a role within it. */
+	{ "data show", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ, run_data_show,
+	    document_args_specs },
 	{ NULL },
 };

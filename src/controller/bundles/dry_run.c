@@ -2,6 +2,11 @@
  * or of a spec, on the current metrics of each target and circuit. It catches what tests
  * miss, such as an absent metric, a wrong type or a sixth of the replicas.
  *
+ * An inner scope must not be able to hold or delay the change of an outer one. The verdict therefore
+ * comes from the layers of the change's own scope and of the outer ones. A second pass adds each
+ * object's inner layers, within limits of its own. It clears the findings that do not occur under
+ * them, and reports what only they cause in a note.
+ *
  * It runs in a forked sandbox process, with a copy-on-write snapshot of the
  * windows. The mutex is held only during the fork, so neither ticks nor the
  * event loop wait for the evaluation. */
@@ -24,30 +29,30 @@ enum {
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
 WIRE_STRUCT(approval_args, APPROVAL_ARGS)
 
-/* A policy that the change affects, and the objects that it decides. */
-struct affected_policy {
-	struct row_active active;
-	const struct bundle *bundles[SIDES]; /* NULL for the built-in policy */
-	struct value externals[SIDES];
-	struct value targets, circuits;
-	bool is_unchanged; /* as in struct dry_run_object */
-	bool is_active; /* It is neither the candidate nor the baseline of a rollout. */
+/* The layers of the change's scope and of the outer ones, as they are active or under a rollout. */
+struct variant {
+	const struct catalog_bundle *rollout; /* NULL for the active versions */
+	bool is_affected; /* Otherwise the change affects only inner layers. */
+	struct map inner; /* the text of an inner scope with a bundle -> struct inner_layers */
 };
 
 struct dry_run_objects {
 	VEC(struct dry_run_object) list;
-	VEC(struct rule_counts *) counts;
-	struct map counts_by_bundle; /* by digest, because regions share the default one */
+	bool has_inner;
 };
 
 struct dry_run_ctx {
 	const struct dry_run_options *options;
 	struct arena *arena;
 	unsigned ms;
-	struct map bundles; /* digest -> struct bundle, because regions share the default one */
-	struct value circuits; /* rows of all regions */
-	VEC(struct affected_policy) policies;
-	bool has_rules; /* An active bundle has rules, even if the change cannot affect them. */
+	struct dry_run_policies policies;
+	struct map bundles; /* digest -> struct bundle, because the variants share most layers */
+	VEC(struct variant) variants; /* The active one is the first. */
+	VEC(struct value) rows[2]; /* of the objects to try, by enum row_object */
+	struct value circuits; /* the rows of all circuits that can affect a target */
+	bool is_unchanged; /* as in struct dry_run_object */
+	bool needs_sandbox;
+	bool has_rules; /* The scope's bundle has rules, even if the change cannot affect them. */
 };
 
 static struct value
@@ -62,119 +67,194 @@ error_findings(struct arena *arena, enum row_verdict verdict, const char *error)
 
 /* Evaluation, in the sandbox */
 
-/* The policy is NULL if the bundle does not compile with these documents. */
-static struct policy_active
-compile(const struct dry_run_ctx *ctx, const struct affected_policy *affected, int side)
+static struct inner_layers *
+get_inner_layers(const struct dry_run_ctx *ctx, struct variant *variant, struct scope scope)
 {
-	struct rego_errors errors = { .arena = ctx->arena };
-	struct policy *policy = NULL;
+	const struct str name = str_from_c(scope_text(ctx->arena, scope));
+	struct inner_layers *inner = map_get(&variant->inner, name);
 
-	if (affected->bundles[side] != NULL) {
-		struct bundle with = bundle_with_external(ctx->arena, affected->bundles[side],
-		    affected->externals[side]);
-
-		IGNORE_RESULT(policy_new(&with, &policy, &errors, NULL));
+	if (inner == NULL) {
+		inner = arena_zalloc(ctx->arena, sizeof(*inner));
+		inner->scope = scope;
+		inner->rollouts[inner->n_rollouts++] = variant->rollout;
+		map_put(&variant->inner, name, inner);
 	}
-	return (struct policy_active){ .policy = policy,
-		.version = affected->active.version,
-		.activation = affected->active.activation };
+	return inner;
 }
 
-/* Returns the counts for the matches of a policy, or NULL if they are not shown. */
-static struct rule_counts *
-find_counts(const struct dry_run_ctx *ctx, const struct affected_policy *p,
-    const struct policy_active *versions, struct dry_run_objects *objects)
+static bool
+is_inner(const struct dry_run_ctx *ctx, struct scope scope)
 {
-	bool is_document = ctx->options->document != NULL;
-	struct str digest = p->active.sha256.len != 0 ? p->active.sha256 : STR("built-in");
-	struct rule_counts *counts = map_get(&objects->counts_by_bundle, digest);
+	return !scope_contains(scope, ctx->options->scope);
+}
 
-	if (ctx->options->spec != NULL || (is_document && !p->is_active))
-		return NULL;
-	if (counts == NULL) {
-		counts = rule_counts_new(ctx->arena, versions, is_document);
-		map_put(&objects->counts_by_bundle, digest, counts);
-		avec_push(ctx->arena, &objects->counts, counts);
+/* An object has at most one candidate, so inner rollouts combine only with the active variant. */
+static void
+index_inner_layers(const struct dry_run_ctx *ctx, struct variant *variant)
+{
+	const struct catalog *catalog = &ctx->policies.catalogs[BEFORE];
+	const struct rollout_bundles *rollouts = &ctx->policies.rollouts;
+	struct map_entry *entry;
+
+	for (size_t i = 0; i < catalog->bundles.n; i++)
+		if (is_inner(ctx, catalog->bundles.items[i].scope))
+			get_inner_layers(ctx, variant, catalog->bundles.items[i].scope);
+	if (variant->rollout != NULL)
+		return;
+	for (size_t i = 0; i < rollouts->list.n; i++)
+		if (is_inner(ctx, rollouts->list.items[i].scope))
+			get_inner_layers(ctx, variant, rollouts->list.items[i].scope);
+	for (size_t at = 0; (entry = map_next(&variant->inner, &at)) != NULL;) {
+		struct inner_layers *inner = entry->data;
+
+		for (size_t i = 0; i < rollouts->list.n; i++) {
+			const struct catalog_bundle *rollout = &rollouts->list.items[i];
+
+			if (is_inner(ctx, rollout->scope) &&
+			    scope_contains(rollout->scope, inner->scope))
+				inner->rollouts[inner->n_rollouts++] = rollout;
+		}
 	}
-	return counts;
 }
 
 static void
-add_objects(const struct dry_run_ctx *ctx, enum row_object kind, const struct affected_policy *p,
-    const struct policy_active *versions, struct dry_run_objects *objects)
+add_objects(const struct dry_run_ctx *ctx, const struct variant *variant,
+    struct dry_run_object object, struct dry_run_objects *objects)
 {
 	const struct spec_change *edit = ctx->options->spec;
-	struct rule_counts *counts = find_counts(ctx, p, versions, objects);
-	struct value rows = kind == ROW_TARGET ? p->targets : p->circuits;
 
-	for (uint32_t i = 0; i < rows.len; i++) {
-		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions,
-			p->is_unchanged, counts };
+	for (size_t i = 0; i < ctx->rows[object.kind].n; i++) {
+		const struct value row = ctx->rows[object.kind].items[i];
+		const struct str key = value_str(wire_get(row, "key"));
 
+		object.rows[BEFORE] = object.rows[AFTER] = row;
 		if (edit != NULL)
-			object.rows[AFTER] = value_object_with(ctx->arena, rows.items[i],
+			object.rows[AFTER] = value_object_with(ctx->arena, row,
 			    value_string_c("spec"), edit->spec);
-		avec_push(ctx->arena, &objects->list, object);
+		object.inner = map_get(&variant->inner, region_key_scope(key));
+		if (object.inner == NULL)
+			object.inner = map_get(&variant->inner, region_key_region(key));
+		objects->has_inner |= object.inner != NULL;
+		if (object.versions != NULL || object.inner != NULL)
+			avec_push(ctx->arena, &objects->list, object);
 	}
 }
 
-static struct value
-evaluate_size(const struct dry_run_ctx *ctx, struct tick *tick)
+/* Adds the objects under one variant, and sets *counts for the active one. Returns false if the
+ * bundle of the change's scope would not compile. */
+static bool
+add_variant_objects(struct dry_run_ctx *ctx, struct variant *variant, struct rule_counts **counts,
+    struct dry_run_objects *objects)
 {
-	const struct size_change *change = ctx->options->size;
-	const struct pipeline_observed observed =
-	    windows_get_observed(ctx->options->service->windows, change->key);
-	const char *conflict;
+	const struct dry_run_options *options = ctx->options;
+	struct dry_run_object object = { .is_unchanged = ctx->is_unchanged };
 
-	tick->active = compile(ctx, &ctx->policies.items[0], BEFORE);
-	conflict = rule_conflict_find(change, tick, &observed, ctx->arena);
-	return wire_object(ctx->arena,
-	    WIRE_FIELDS(dry_run, .reason = wire_text_c(conflict),
-		.verdict = row_enum_value(ROW_ENUM_verdict,
-		    conflict == NULL ? ROW_VERDICT_PASSED : ROW_VERDICT_FAILED)));
-}
-
-static struct value
-evaluate_all(const struct dry_run_ctx *ctx)
-{
-	const struct bundle_service *service = ctx->options->service;
-	struct tick tick = tick_init(windows_store(service->windows), latest_tick_ns(0),
-	    (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
-	struct dry_run_objects objects = { 0 };
-	struct rule_rows rules = { 0 };
-	struct value output;
-
-	tick.queried = ctx->options->queried;
-	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
-	tick.scratch = arena_new();
-	if (ctx->options->size != NULL)
-		return OBJECT(ctx->arena, { "findings", evaluate_size(ctx, &tick) });
-	for (size_t i = 0; i < ctx->policies.n; i++) {
-		const struct affected_policy *p = &ctx->policies.items[i];
+	if (variant->is_affected) {
 		struct policy_active *versions = arena_array(ctx->arena, SIDES, sizeof(*versions));
+		const struct policy_layer *changed;
 
-		versions[BEFORE] = compile(ctx, p, BEFORE);
-		versions[AFTER] = ctx->options->spec != NULL ? versions[BEFORE] :
-							       compile(ctx, p, AFTER);
-		if (ctx->options->spec == NULL && versions[AFTER].policy == NULL)
-			return OBJECT(ctx->arena,
-			    { "findings",
-				error_findings(ctx->arena, ROW_VERDICT_FAILED,
-				    "the policy would not compile") });
-		add_objects(ctx, ROW_TARGET, p, versions, &objects);
-		add_objects(ctx, ROW_CIRCUIT, p, versions, &objects);
+		dry_run_policies_get(&ctx->policies, options->scope, variant->rollout, versions);
+		changed = policy_layer(versions[AFTER].policy, scope_level(options->scope));
+		if (options->spec == NULL && changed != NULL && changed->error != NULL)
+			return false;
+		object.versions = versions;
+		if (options->spec == NULL && variant->rollout == NULL)
+			object.counts = *counts = rule_counts_new(ctx->arena, options->scope,
+			    versions, options->document != NULL);
 	}
-	output = dry_run_findings(ctx->options, &tick, objects.list.items, objects.list.n);
-	for (size_t i = 0; i < objects.counts.n; i++)
-		rule_counts_list(objects.counts.items[i], ctx->arena, &rules);
-	return value_object_with(ctx->arena, output, value_string_c("rules"),
-	    value_array(rules.list.items, rules.list.n));
+	/* Under a rollout, the inner layers repeat only a comparison that the change affects. */
+	if (!ctx->is_unchanged && (variant->is_affected || variant->rollout == NULL))
+		index_inner_layers(ctx, variant);
+	object.kind = ROW_TARGET;
+	add_objects(ctx, variant, object, objects);
+	object.kind = ROW_CIRCUIT;
+	add_objects(ctx, variant, object, objects);
+	return true;
+}
+
+/* Each scope's rules are evaluated without the inner layers. The settings in an inner bundle could
+ * otherwise hide a rule until the spec is admitted, and then be withdrawn. */
+static struct value
+evaluate_size(struct dry_run_ctx *ctx, struct tick *tick)
+{
+	const struct dry_run_options *options = ctx->options;
+	const struct pipeline_observed observed = windows_get_observed(options->service->windows,
+	    options->size->key);
+
+	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(options->scope); level--) {
+		const struct scope scope = scope_outer(options->scope, (enum scope_level)level);
+		struct policy_active versions[SIDES];
+		const char *conflict;
+
+		if (catalog_find_bundle(&ctx->policies.catalogs[BEFORE], scope) == NULL)
+			continue;
+		dry_run_policies_get(&ctx->policies, scope, NULL, versions);
+		tick->active = versions[BEFORE];
+		conflict = rule_conflict_find(options->size, scope_level(scope), tick, &observed,
+		    ctx->arena);
+		if (conflict != NULL)
+			return OBJECT(ctx->arena, { "conflict_level", value_int(level) },
+			    { "findings",
+				wire_object(ctx->arena,
+				    WIRE_FIELDS(dry_run, .reason = value_string_c(conflict),
+					.verdict = row_enum_value(ROW_ENUM_verdict,
+					    ROW_VERDICT_FAILED))) });
+	}
+	return value_object_from(NULL, 0);
+}
+
+/* The sandbox writes each version of its output as one line. The last complete line counts. */
+static void
+write_output(struct value output, struct buf *out)
+{
+	value_to_json(output, JSON_COMPACT, out);
+	buf_add_byte(out, '\n');
+	sandbox_flush(out);
+}
+
+static void
+compare_objects(struct dry_run_ctx *ctx, struct tick *tick, struct buf *out)
+{
+	struct value of_counts = value_object_from(NULL, 0);
+	struct dry_run_objects objects = { 0 };
+	struct rule_counts *counts = NULL;
+	struct comparison *run;
+
+	for (size_t i = 0; i < ctx->variants.n; i++)
+		if (!add_variant_objects(ctx, &ctx->variants.items[i], &counts, &objects)) {
+			write_output(OBJECT(ctx->arena,
+					 { "findings",
+					     error_findings(ctx->arena, ROW_VERDICT_FAILED,
+						 "the policy would not compile") }),
+			    out);
+			return;
+		}
+	run = dry_run_compare(ctx->options, tick, objects.list.items, objects.list.n);
+	if (counts != NULL)
+		of_counts = OBJECT(ctx->arena, { "rules", rule_counts_list(counts) },
+		    { "overruled", value_string_c(rule_counts_overruled(counts)) });
+	write_output(value_merge(ctx->arena, dry_run_output(run), of_counts), out);
+	if (!objects.has_inner)
+		return;
+	dry_run_compare_inner(run, &ctx->policies);
+	write_output(value_merge(ctx->arena, dry_run_output(run), of_counts), out);
 }
 
 static void
 sandbox_main(void *data, struct buf *out)
 {
-	value_to_json(evaluate_all(data), JSON_COMPACT, out);
+	struct dry_run_ctx *ctx = data;
+	const struct bundle_service *service = ctx->options->service;
+	struct tick tick = tick_init(windows_store(service->windows), latest_tick_ns(0),
+	    (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
+
+	tick.queried = ctx->options->queried;
+	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
+	tick.scratch = arena_new();
+	if (ctx->options->size != NULL)
+		write_output(evaluate_size(ctx, &tick), out);
+	else
+		compare_objects(ctx, &tick, out);
 }
 
 /* Preparation */
@@ -204,20 +284,13 @@ mentions(const struct bundle *bundle, const char *text)
 	return false;
 }
 
-/* Returns false if no policy names data.external or indexes `data` with a variable. */
-static bool
-may_read_documents(const struct bundle *bundle)
-{
-	return mentions(bundle, "external") || mentions(bundle, "data[");
-}
-
 /* Returns false if no policy names a rule of `kinds`, which is a mask of RULE_BIT(). */
 static bool
 may_have_rules(const struct bundle *bundle, unsigned kinds)
 {
 	for (int kind = 0; kind < RULE__COUNT; kind++)
 		if ((kinds & RULE_BIT(kind)) != 0 && mentions(bundle, rule_kinds[kind].name))
-			return mentions(bundle, "rules") || mentions(bundle, "teams");
+			return mentions(bundle, "rules");
 	return false;
 }
 
@@ -247,127 +320,175 @@ changes_only_labels(struct arena *arena, const struct spec_change *edit)
 	    spec_with_field_of(arena, wire_get(edit->row, "spec"), "labels", edit->spec));
 }
 
-/* Returns false if the change cannot alter a result of the bundle's policy, or of the
- * built-in one if `bundle` is NULL. That one reads neither documents nor labels. */
+/* Returns true if the change alters the documents that the bundle of `scope` can see. */
 static bool
-may_affect(const struct dry_run_ctx *ctx, const struct bundle *bundle)
+changes_documents_of(const struct dry_run_ctx *ctx, struct scope scope)
 {
-	const struct size_change *size = ctx->options->size;
+	return !str_eq(catalog_document_list(ctx->arena, &ctx->policies.catalogs[BEFORE], scope),
+	    catalog_document_list(ctx->arena, &ctx->policies.catalogs[AFTER], scope));
+}
 
-	if (size != NULL)
+/* Returns false if a document, a size or new labels cannot alter a result of one layer. */
+static bool
+may_affect_layer(const struct dry_run_ctx *ctx, struct scope scope, const struct bundle *bundle)
+{
+	const struct dry_run_options *options = ctx->options;
+
+	if (options->size != NULL)
 		return may_have_rules(bundle,
-		    value_defined(size->spec) ? RULE_LIMITS : RULE_BIT(RULE_AT_MOST));
-	if (ctx->options->document != NULL)
-		return may_read_documents(bundle);
-	if (ctx->options->spec == NULL || !changes_only_labels(ctx->arena, ctx->options->spec))
-		return true;
-	for (size_t i = 0; bundle != NULL && i < bundle->n_policies; i++)
+		    value_defined(options->size->spec) ? RULE_LIMITS : RULE_BIT(RULE_AT_MOST));
+	if (options->document != NULL)
+		return document_use_in(bundle, options->document->path) != DOCUMENT_UNREAD &&
+		    changes_documents_of(ctx, scope);
+	for (size_t i = 0; i < bundle->n_policies; i++)
 		if (source_may_read_labels(bundle->sources[i].text))
 			return true;
 	return false;
 }
 
-bool
-region_has_bundle(struct state_view *view, struct str region, struct arena *arena)
-{
-	struct value active;
-
-	return state_active(view, region, arena, &active, NULL) != ERR_NOTFOUND;
-}
-
-bool
-dry_run_is_needless(struct state_view *view, struct str region, const struct spec_change *edit,
-    struct arena *arena)
-{
-	return changes_only_labels(arena, edit) && !region_has_bundle(view, region, arena);
-}
-
-/* Reads the objects that the change may affect. */
+/* Sets variant->is_affected. The built-in policy reads neither documents nor labels. */
 static enum err
-read_objects(const struct dry_run_ctx *ctx, struct state_view *view, struct str region,
-    struct affected_policy *p, struct diag *diag)
+check_variant(struct dry_run_ctx *ctx, struct state_view *view, struct variant *variant,
+    struct diag *diag)
 {
-	const struct spec_change *edit = ctx->options->spec;
-	enum err e;
+	const struct dry_run_options *options = ctx->options;
+	const int own = (int)scope_level(options->scope);
+	/* A bundle never reads the documents of an inner scope. */
+	const int outermost = options->document != NULL ? own : LEVEL_GLOBAL;
 
-	if (ctx->options->size != NULL) {
-		p->targets = value_array(&ctx->options->size->row, 1);
+	if (options->bundle != NULL || options->removes_bundle) {
+		variant->is_affected = !ctx->is_unchanged ||
+		    (variant->rollout == NULL && may_have_rules(options->bundle, ~0U));
 		return OK;
 	}
-	if (edit != NULL) {
-		p->targets = value_array(&edit->row, edit->kind == ROW_TARGET);
-		p->circuits = value_array(&edit->row, edit->kind == ROW_CIRCUIT);
-		return OK;
+	variant->is_affected = options->spec != NULL &&
+	    !changes_only_labels(ctx->arena, options->spec);
+	for (int level = own; !variant->is_affected && level <= outermost; level++) {
+		const struct scope scope = scope_outer(options->scope, (enum scope_level)level);
+		const struct catalog_bundle *stored = variant->rollout;
+		const struct bundle *bundle;
+		enum err e;
+
+		if (stored == NULL || !scope_eq(stored->scope, scope))
+			stored = catalog_find_bundle(&ctx->policies.catalogs[BEFORE], scope);
+		if (stored == NULL || stored->sha256.len == 0)
+			continue;
+		e = load_bundle(ctx, view, stored->sha256, &bundle, diag);
+		if (e != OK)
+			return e;
+		ctx->has_rules |= variant->rollout == NULL && may_have_rules(bundle, ~0U);
+		variant->is_affected = may_affect_layer(ctx, scope, bundle);
 	}
-	e = table_read_all(view, STATE_TABLE_TARGET, region, ctx->arena, &p->targets, diag);
-	return e != OK ?
-	    e :
-	    table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &p->circuits, diag);
+	return OK;
 }
 
-/* Adds the policy of the stored bundle `sha256`, or the built-in one if that is empty,
- * unless the change cannot affect it. */
+/* Lists the variants. Sets *ret_is_affected if the change affects any of them. */
 static enum err
-add_policy(struct dry_run_ctx *ctx, struct state_view *view, struct str region,
-    const struct row_active *active, struct str sha256, struct diag *diag)
+list_variants(struct dry_run_ctx *ctx, struct state_view *view, bool *ret_is_affected,
+    struct diag *diag)
 {
-	const struct data_change *document = ctx->options->document;
-	struct affected_policy p = { .active = *active,
-		.is_active = str_eq(sha256, active->sha256) };
-	char digest[SHA256_HEX_SIZE];
-	enum err e = sha256.len == 0 ? OK :
-				       load_bundle(ctx, view, sha256, &p.bundles[BEFORE], diag);
+	const struct rollout_bundles *rollouts = &ctx->policies.rollouts;
+	const struct catalog_bundle *active = catalog_find_bundle(&ctx->policies.catalogs[BEFORE],
+	    ctx->options->scope);
+	enum err e = OK;
 
-	ctx->has_rules |= e == OK && p.is_active && may_have_rules(p.bundles[BEFORE], ~0U);
-	if (e != OK || !may_affect(ctx, p.bundles[BEFORE]))
-		return e;
-	p.is_unchanged = ctx->options->bundle != NULL && str_eq_c(sha256, ctx->options->sha256);
-	if (p.is_unchanged && !may_have_rules(ctx->options->bundle, ~0U))
-		return OK;
-	e = read_objects(ctx, view, region, &p, diag);
-	if (e != OK || p.targets.len + p.circuits.len == 0)
-		return e;
-	e = state_external(view, region, ctx->arena, &p.externals[BEFORE], digest, diag);
-	p.externals[AFTER] = p.externals[BEFORE];
-	p.bundles[AFTER] = ctx->options->bundle != NULL ? ctx->options->bundle : p.bundles[BEFORE];
-	if (e == OK && document != NULL) {
-		e = state_external_after(view, region, document, ctx->arena, &p.externals[AFTER],
-		    diag);
-		if (e == ERR_NOTFOUND ||
-		    (e == OK && value_eq(p.externals[BEFORE], p.externals[AFTER])))
-			return OK;
+	ctx->is_unchanged = ctx->options->bundle != NULL && active != NULL &&
+	    str_eq_c(active->sha256, ctx->options->sha256);
+	avec_push(ctx->arena, &ctx->variants, (struct variant){ 0 });
+	for (size_t i = 0; i < rollouts->list.n; i++)
+		if (!is_inner(ctx, rollouts->list.items[i].scope))
+			avec_push(ctx->arena, &ctx->variants,
+			    (struct variant){ &rollouts->list.items[i] });
+	*ret_is_affected = false;
+	for (size_t i = 0; e == OK && i < ctx->variants.n; i++) {
+		e = check_variant(ctx, view, &ctx->variants.items[i], diag);
+		*ret_is_affected |= ctx->variants.items[i].is_affected;
 	}
-	avec_push(ctx->arena, &ctx->policies, p);
 	return e;
 }
 
+bool
+scope_is_under_bundle(struct state_view *view, struct scope scope, struct arena *arena)
+{
+	struct value row;
+
+	for (int level = (int)scope_level(scope); level < SCOPE_LEVELS; level++)
+		if (state_get_in_scope(view, STATE_TABLE_ACTIVE,
+			scope_outer(scope, (enum scope_level)level), STR(""), arena, &row,
+			NULL) != ERR_NOTFOUND)
+			return true;
+	return false;
+}
+
+bool
+dry_run_is_needless(struct state_view *view, struct scope scope, const struct spec_change *edit,
+    struct arena *arena)
+{
+	return changes_only_labels(arena, edit) && !scope_is_under_bundle(view, scope, arena);
+}
+
+static void
+add_row(void *data, struct value row, struct arena *scratch)
+{
+	struct dry_run_ctx *ctx = data;
+	bool is_circuit = region_key_is_circuit(value_str(wire_get(row, "key")));
+
+	UNUSED(scratch);
+	avec_push(ctx->arena, &ctx->rows[is_circuit ? ROW_CIRCUIT : ROW_TARGET],
+	    value_copy(ctx->arena, row));
+}
+
+/* Reads the objects of `scope` that the change may affect, and what their policies need. */
 static enum err
-add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, struct diag *diag)
+read_objects(struct dry_run_ctx *ctx, struct state_view *view, struct scope scope,
+    struct diag *diag)
 {
 	const struct dry_run_options *options = ctx->options;
-	struct value row = VALUE_UNDEF;
-	struct row_version baseline;
-	struct row_active active;
-	enum err e = state_active(view, region, ctx->arena, &row, diag);
+	const struct state_list_query query = { .space = scope.namespace,
+		.region = scope_level(scope) == LEVEL_GLOBAL ? STR("") : scope.region };
+	enum err e = OK;
 
-	if (e != OK && e != ERR_NOTFOUND)
+	if (options->size != NULL) {
+		avec_push(ctx->arena, &ctx->rows[ROW_TARGET], options->size->row);
+	} else if (options->spec != NULL) {
+		avec_push(ctx->arena, &ctx->rows[options->spec->kind], options->spec->row);
+	} else {
+		e = table_scan_part(view, STATE_TABLE_TARGET, query, NULL, add_row, ctx, diag);
+		if (e == OK)
+			e = table_scan_part(view, STATE_TABLE_CIRCUIT, query, NULL, add_row, ctx,
+			    diag);
+	}
+	/* Rules are listed even if there is no object for them to match. */
+	ctx->needs_sandbox = ctx->rows[ROW_TARGET].n + ctx->rows[ROW_CIRCUIT].n != 0 ||
+	    may_have_rules(options->bundle, ~0U);
+	if (e != OK || !ctx->needs_sandbox)
 		return e;
-	row_active_read(row, &active);
-	/* A bundle for "*" applies only where a region has none of its own. */
-	if (options->bundle != NULL && str_eq_c(options->region, "*") &&
-	    str_eq(active.region, region))
-		return OK;
-	e = add_policy(ctx, view, region, &active, active.sha256, diag);
-	if (e != OK || options->bundle != NULL || options->size != NULL)
-		return e;
-	if (state_rollout_in_progress(&active.rollout))
-		return add_policy(ctx, view, region, &active, active.rollout.sha256, diag);
-	if (!state_rollout_is_watching(&active.rollout))
-		return OK;
-	/* The watch may reactivate the baseline at any moment. */
-	e = state_rollback_version(view, &active, active.rollout.baseline, ctx->arena, &baseline,
-	    diag);
-	return e == OK ? add_policy(ctx, view, region, &active, baseline.sha256, diag) : e;
+	return dry_run_policies_read_blobs(&ctx->policies, view, scope, diag);
+}
+
+/* Reads only the objects of the inner scopes whose bundles may read the changed document. */
+static enum err
+read_objects_of_readers(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
+{
+	const struct document_readers *readers = ctx->options->readers;
+	struct map read = { 0 }; /* the texts of scopes */
+	enum err e = OK;
+
+	/* Regions come first, because their objects include those of their namespaces. */
+	for (int level = LEVEL_REGION; level >= LEVEL_NAMESPACE; level--)
+		for (size_t i = 0; e == OK && i < readers->inner.n; i++) {
+			const struct scope scope = readers->inner.items[i];
+			const struct str name = str_from_c(scope_text(ctx->arena, scope));
+
+			if ((int)scope_level(scope) != level || map_get(&read, name) != NULL ||
+			    map_get(&read, scope.region) != NULL ||
+			    !changes_documents_of(ctx, scope))
+				continue;
+			map_put(&read, name, ctx);
+			e = read_objects(ctx, view, scope, diag);
+		}
+	map_fini(&read);
+	return e;
 }
 
 /* Returns true if the `depends_on` of a spec has a circuit outside `region`. */
@@ -388,44 +509,90 @@ has_remote_circuit(struct value spec, struct str region)
 /* Reads the circuits whose state can affect a target: those of its region, and its
  * dependencies. A bulk edit would otherwise read all circuits for each object. */
 static enum err
-read_circuits(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
+read_circuits(struct dry_run_ctx *ctx, struct state_view *view, struct scope own, struct diag *diag)
 {
 	const struct spec_change *edit = ctx->options->spec;
-	struct str region = ctx->options->size != NULL ? ctx->options->region : STR("");
+	struct str region = ctx->options->size != NULL ? own.region : STR("");
 
 	if (edit != NULL && edit->kind == ROW_CIRCUIT)
 		return OK;
-	if (edit != NULL && !has_remote_circuit(edit->spec, ctx->options->region) &&
-	    !has_remote_circuit(wire_get(edit->row, "spec"), ctx->options->region))
-		region = ctx->options->region;
+	if (edit != NULL && !has_remote_circuit(edit->spec, own.region) &&
+	    !has_remote_circuit(wire_get(edit->row, "spec"), own.region))
+		region = own.region;
 	return table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &ctx->circuits, diag);
 }
 
 static enum err
 load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 {
-	struct value one = value_string(ctx->options->region), regions = value_array(&one, 1);
+	const struct dry_run_options *options = ctx->options;
+	const struct scope scope = options->size != NULL ? scope_parse(options->size->key) :
+							   options->scope;
 	struct state_view *view;
-	enum err e = replica_open_view(ctx->options->service->replica, &view, diag);
+	bool is_affected = false;
+	enum err e = replica_open_view(options->service->replica, &view, diag);
 
 	if (e != OK)
 		return e;
 	state_view_ignore_stops(view);
-	if (str_eq_c(ctx->options->region, "*"))
-		e = state_regions(view, ctx->arena, &regions, diag);
-	for (uint32_t i = 0; e == OK && i < regions.len; i++)
-		e = add_region(ctx, view, value_str(regions.items[i]), diag);
-	/* Rules are listed even if there is no object for them to match. */
-	if (ctx->policies.n == 0 && may_have_rules(ctx->options->bundle, ~0U))
-		avec_push(ctx->arena, &ctx->policies,
-		    ((struct affected_policy){ .bundles[AFTER] = ctx->options->bundle }));
-	if (e == OK && ctx->policies.n != 0)
-		e = read_circuits(ctx, view, diag);
+	e = dry_run_policies_read(&ctx->policies, options, view, scope, diag);
+	if (e == OK)
+		e = list_variants(ctx, view, &is_affected, diag);
+	if (e == OK && is_affected)
+		e = read_objects(ctx, view, scope, diag);
+	else if (e == OK && options->readers != NULL)
+		e = read_objects_of_readers(ctx, view, diag);
+	if (e == OK && ctx->needs_sandbox)
+		e = read_circuits(ctx, view, scope, diag);
 	state_view_close(view);
 	return e;
 }
 
 /* Running the sandbox */
+
+/* Returns the last complete line of `text`, or an empty string. */
+static struct str
+last_line(struct str text)
+{
+	size_t end = text.len, start;
+
+	while (end > 0 && text.p[end - 1] != '\n')
+		end--;
+	if (end == 0)
+		return STR("");
+	for (start = end - 1; start > 0 && text.p[start - 1] != '\n';)
+		start--;
+	return str_from(text.p + start, end - start);
+}
+
+static void
+add_note(const struct dry_run_ctx *ctx, struct str text)
+{
+	if (text.len != 0 && ctx->options->request != NULL)
+		request_add_note(ctx->options->request, STR_FMT, STR_ARG(text));
+}
+
+static void
+read_output(const struct dry_run_ctx *ctx, struct value output, struct dry_run_result *ret)
+{
+	struct dry_run_output done;
+
+	dry_run_output_read(output, &done);
+	ret->findings = done.findings;
+	ret->peaks = done.peaks.len == 0 ? VALUE_UNDEF : done.peaks;
+	ret->rules = done.rules.len == 0 ? VALUE_UNDEF : done.rules;
+	ret->settings = done.settings;
+	ret->may_pass_later = done.may_pass_later;
+	ret->breaks_limit = done.breaks_limit;
+	ret->breaks_outer_rule = done.breaks_outer_rule;
+	ret->conflict_level = (enum scope_level)done.conflict_level;
+	add_note(ctx, done.errors);
+	add_note(ctx, done.overruled);
+	add_note(ctx, done.inner);
+	if (done.errors.len != 0)
+		log_warn("dry run found errors: scope=" SCOPE_FMT " error=" STR_FMT,
+		    SCOPE_ARG(ctx->options->scope), STR_ARG(done.errors));
+}
 
 static enum err
 run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result *ret,
@@ -436,8 +603,8 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 	};
 	enum sandbox_result end = SANDBOX_DEADLOCKED;
 	struct value parsed = VALUE_UNDEF;
-	struct dry_run_output done;
 	struct buf output = { 0 };
+	struct str line;
 	enum err e = OK;
 
 	for (int i = 0; e == OK && i < SANDBOX_ATTEMPTS && end == SANDBOX_DEADLOCKED; i++) {
@@ -450,29 +617,18 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 		if (e == OK)
 			end = sandbox_wait(&sandbox, &output);
 	}
-	if (end == SANDBOX_DONE)
-		e = value_from_json(arena, buf_str(&output), NULL, &parsed, diag);
-	buf_fini(&output);
-	if (e != OK)
-		return e;
-	if (end != SANDBOX_DONE)
-		return err_set(diag, ERR_LIMIT,
+	line = last_line(buf_str(&output));
+	if (e == OK && line.len != 0)
+		e = value_from_json(arena, line, NULL, &parsed, diag);
+	else if (e == OK)
+		e = err_set(diag, ERR_LIMIT,
 		    end == SANDBOX_TIMED_OUT ?
 			"the request timed out; repeat it, or raise --timeout" :
 			"the CPU or memory limit was exceeded");
-	dry_run_output_read(parsed, &done);
-	ret->findings = done.findings;
-	ret->peaks = done.peaks.len == 0 ? VALUE_UNDEF : done.peaks;
-	ret->rules = done.rules.len == 0 ? VALUE_UNDEF : done.rules;
-	ret->settings = done.settings;
-	ret->may_pass_later = done.may_pass_later;
-	ret->breaks_limit = done.breaks_limit;
-	if (done.errors.len != 0 && ctx->options->request != NULL)
-		request_add_note(ctx->options->request, STR_FMT, STR_ARG(done.errors));
-	if (done.errors.len != 0)
-		log_warn("dry run found errors: region=" STR_FMT " error=" STR_FMT,
-		    STR_ARG(ctx->options->region), STR_ARG(done.errors));
-	return OK;
+	buf_fini(&output);
+	if (e == OK)
+		read_output(ctx, parsed, ret);
+	return e;
 }
 
 struct dry_run_result
@@ -486,13 +642,16 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 	struct diag diag = { 0 };
 	int verdict;
 
+	MUST(options->bundle == NULL || options->content.len != 0);
+	ctx.policies.arena = ctx.arena;
 	if (options->request != NULL)
 		ctx.ms = MIN(ctx.ms, request_remaining_ms(options->request) * 3 / 4 + 1);
 	if (load_inputs(&ctx, &diag) != OK ||
-	    (ctx.policies.n != 0 && run_sandbox(&ctx, arena, &result, &diag) != OK)) {
+	    (ctx.needs_sandbox && run_sandbox(&ctx, arena, &result, &diag) != OK)) {
 		result.findings = error_findings(arena, ROW_VERDICT_INCONCLUSIVE, diag.text);
 		result.may_pass_later = true;
 	}
+	dry_run_policies_fini(&ctx.policies);
 	map_fini(&ctx.bundles);
 	arena_free(ctx.arena);
 	wire_dry_run_read(result.findings, &findings);
@@ -505,7 +664,7 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 		    "the stress tests cover the most affected objects, and leave out %llu",
 		    (unsigned long long)findings.unstressed);
 	if (options->document != NULL && ctx.has_rules && result.rules.len == 0 &&
-	    findings.error.len == 0 && findings.skipped == 0)
+	    options->readers->inner.n == 0 && findings.error.len == 0 && findings.skipped == 0)
 		result.rules = value_array(NULL, 0);
 	if (result.rules.len > RULE_COUNTS_LISTED_MAX && options->request != NULL) {
 		request_add_note(options->request, "the matches of %u more rules are not listed",

@@ -1,6 +1,7 @@
 /* Dry run of a changed bundle, document or spec against live input, before it takes effect. */
 #pragma once
 
+#include "controller/bundles/document_readers.h"
 #include "controller/bundles/rule_conflicts.h"
 #include "controller/bundles/service.h"
 #include "opa/bundle/bundle.h"
@@ -16,13 +17,19 @@ struct spec_change {
 
 struct dry_run_options {
 	const struct bundle_service *service;
-	struct str region; /* that the change is for, or "*" */
-	/* The change is a bundle with the digest of its archive, a document or a spec. */
+	/* The scope of the bundle or the document, or the namespace of the spec's object. */
+	struct scope scope;
+	/* The change is a bundle with the digest of its archive, the removal of the scope's bundle,
+	 * a document, which has no digest if it is deleted, or a spec. */
 	const struct bundle *bundle;
 	const char *sha256;
-	const struct data_change *document;
+	bool removes_bundle;
+	const struct catalog_document *document;
 	const struct spec_change *spec;
-	/* Instead of a comparison, this fails if it contradicts an active rule of the region. */
+	struct str content; /* The archive of the bundle, or the JSON text of the document. */
+	const struct document_readers *readers; /* of the document */
+	/* Instead of a comparison, this fails if it contradicts an active rule of `scope`, which is
+	 * then a region or "*", or of an outer scope. */
 	const struct size_change *size;
 	struct value peaks; /* from the document's previous dry run, or undefined */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */
@@ -42,22 +49,36 @@ struct dry_run_result {
 	 * changes the matches of none. */
 	struct value rules;
 	bool breaks_limit; /* An error of a built-in function ends a limit (rule_errors.h). */
+	enum scope_level conflict_level; /* The outermost whose rule a size_change contradicts. */
+	/* The bundle's settings make a rule of an outer scope fail, which would end its limits. No
+	 * approval can allow that. */
+	bool breaks_outer_rule;
 	/* The sizes that targets had before this and other recent changes shrank them, or
 	 * undefined. They expose a collapse in several steps. */
 	struct value peaks;
 };
 
-/* Compares the decisions before and after the change for every affected target and
- * circuit. The result is allocated in `arena`. Blocks; call on a worker. */
+/* Compares the decisions before and after the change for every affected target and circuit in its
+ * scope. The rules of inner scopes can clear a finding, but cause none. The result is allocated in `arena`. Blocks; call on a worker. */
 struct dry_run_result dry_run(const struct dry_run_options *options, struct arena *arena);
 
-/* Returns true if a bundle applies in the region. Cheap enough for the event loop. */
-bool region_has_bundle(struct state_view *view, struct str region, struct arena *arena);
+struct rollout_bundles { /* All zeros is empty. */
+	VEC(struct catalog_bundle) list;
+};
 
-/* Returns true if an edit is known to pass without reading a bundle. Cheap enough for the
- * event loop. dry_run() also passes it. */
-bool dry_run_is_needless(struct state_view *view, struct str region, const struct spec_change *edit,
-    struct arena *arena);
+/* Appends, in `arena`, the version that each rollout of a scope that overlaps `scope` may put in
+ * control at any moment: its candidate, or its baseline during the watch. A baseline has no digest
+ * if the scope had no bundle. */
+MUST_CHECK enum err rollout_bundles_read(struct state_view *view, struct scope scope,
+    struct arena *arena, struct rollout_bundles *rollouts, struct diag *diag);
+
+/* Returns true if `scope` or an outer one has a bundle. Cheap enough for the event loop. */
+bool scope_is_under_bundle(struct state_view *view, struct scope scope, struct arena *arena);
+
+/* Returns true if an edit in the namespace `scope` is known to pass without reading a bundle. Cheap
+ * enough for the event loop. dry_run() also passes it. */
+bool dry_run_is_needless(struct state_view *view, struct scope scope,
+    const struct spec_change *edit, struct arena *arena);
 
 /* Fails the request of a change that did not pass with ERR_HELD. The first line of the message
  * is the remedy for a user of `regent`, and the findings follow. */

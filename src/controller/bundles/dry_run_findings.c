@@ -10,6 +10,8 @@
 #include "controller/bundles/internal.h"
 #include "controller/bundles/rule_errors.h"
 #include "controller/replica/eval_inputs.h"
+#include "controller/rpc/rbac.h"
+#include "daemon/sandbox.h"
 #include "decision/rollout/difference.h"
 #include "decision/rollout/outage_risk.h"
 #include "decision/rollout/stress.h"
@@ -27,6 +29,10 @@ enum {
 	STRESSED_MAX = 32,
 	REQUEST_RULES_MAX = 1000,
 	STRESSED_FUEL = STRESS_FUEL, /* With many rules, the sample ends after these steps. */
+	/* The pass with inner layers: the steps of each inner scope, plus OBJECT_FUEL for each of its
+	 * objects, and the CPU time of all together. */
+	INNER_FUEL = POLICY_FUEL,
+	INNER_CPU_S = 2,
 	PEAKS_MAX = 16, /* The targets that shrank most are tracked. */
 	PEAK_S = 600, /* Changes within this time count as one. */
 };
@@ -46,16 +52,20 @@ struct finding {
 	const char *text; /* the reason for a verdict other than passed */
 	const char *settings; /* those that change, or "" */
 	const char *error; /* a new error of a built-in function in a rule, or NULL */
+	const char
+	    *inner_effect; /* what only the rules of inner scopes make of the change, or NULL */
+	bool is_stressed, has_tried_inner;
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };
 
-struct run {
+struct comparison {
 	const struct dry_run_options *options;
 	struct tick *tick;
 	struct arena *arena, *scratch;
 	struct finding *findings;
 	struct rule_error_search errors;
-	bool breaks_limit;
+	bool breaks_limit, breaks_outer_rule;
+	struct value peaks;
 	size_t n, evaluated, unstressed, n_circuits;
 	uint64_t fuel; /* spent */
 	bool out_of_fuel;
@@ -65,7 +75,7 @@ struct run {
 /* Evaluation */
 
 static struct tick_result
-evaluate_target(const struct run *run, const struct finding *f, struct value row,
+evaluate_target(const struct comparison *run, const struct finding *f, struct value row,
     struct pipeline_shadow *shadow)
 {
 	struct pipeline_observed observed = windows_get_observed(run->options->service->windows,
@@ -110,21 +120,49 @@ reference_size(const struct tick_result *now, const struct pipeline_shadow *shad
 	return MAX(shadow->active_result.without_holds, now->before);
 }
 
+/* Returns the innermost level whose source the caller may not see, or SCOPE_LEVELS. */
+static int
+first_hidden_level(const struct comparison *run)
+{
+	const struct request *request = run->options->request;
+
+	return request == NULL ? SCOPE_LEVELS : (int)rbac_outermost_level(request) + 1;
+}
+
+/* Returns true if a package outside the scope of the change fails only after it. */
+static bool
+has_new_outer_failure(enum scope_level own, const struct rule_comparison *object)
+{
+	const struct rule_results *after = &object->sides[AFTER].results;
+
+	for (size_t i = 0; i < after->failures.n; i++) {
+		const struct rule_origin *origin = &after->failures.items[i].origin;
+
+		if (origin->level > own &&
+		    !rule_results_has_failed(&object->sides[BEFORE].results, origin))
+			return true;
+	}
+	return false;
+}
+
 /* Counts the matches of the object's rules, and looks for new errors in them. */
 static void
-compare_rules(struct run *run, struct finding *f, struct rule_side before, struct rule_side after)
+compare_rules(struct comparison *run, struct finding *f, struct rule_side before,
+    struct rule_side after)
 {
 	const struct rule_comparison object = {
 		.kind = f->object->kind == ROW_TARGET ? RULE_FOR_TARGETS : RULE_FOR_CIRCUITS,
 		.key = f->ref.key,
-		.namespace = state_path_scope(f->ref.key).space,
 		.sides = { before, after },
 	};
+	const enum scope_level own = scope_level(run->options->scope);
 	struct rule_error error;
 	char *text;
 
-	if (f->object->counts != NULL)
+	if (f->object->counts != NULL) {
 		rule_counts_add(f->object->counts, &object);
+		run->breaks_outer_rule |= has_new_outer_failure(own, &object);
+	}
 	if (f->object->is_unchanged)
 		return;
 	error = rule_error_find(&run->errors, &object, run->tick->tick_ns, run->scratch);
@@ -136,13 +174,43 @@ compare_rules(struct run *run, struct finding *f, struct rule_side before, struc
 	if (error.ended == NULL)
 		return;
 	run->breaks_limit = true;
+	run->breaks_outer_rule |= f->object->counts != NULL && error.ended->origin.level > own;
 	f->text = arena_printf(run->arena, "an error would end %s \"%s\": %s",
 	    rule_kinds[error.ended->kind].name, error.ended->reason, text);
 }
 
+/* Returns the lowest ceiling among the matches, or UINT32_MAX. */
+static uint32_t
+lowest_ceiling(const struct rule_results *rules)
+{
+	uint32_t lowest = UINT32_MAX;
+
+	for (size_t i = 0; i < rules->matches.n; i++)
+		if (rules->matches.items[i].kind == RULE_AT_MOST)
+			lowest = MIN(lowest, (uint32_t)rules->matches.items[i].value);
+	return lowest;
+}
+
+/* A lower ceiling also removes the replicas that a target has because of its inner layers. The
+ * stored count shows them without an evaluation of those layers. */
+static void
+compare_stored_count(const struct tick_result *now, const struct pipeline_shadow *shadow,
+    struct difference *d)
+{
+	uint32_t before = MIN(now->before, lowest_ceiling(&shadow->active_result.rules));
+	uint32_t after = MAX(lowest_ceiling(&shadow->candidate_result.rules), now->spec.min);
+
+	if (after >= before || now->spec.overridden ||
+	    (uint64_t)after * d->needed > (uint64_t)d->results[AFTER] * before)
+		return;
+	d->needed = d->results[BEFORE] = before;
+	d->results[AFTER] = after;
+	d->by_kind[DIFFERENCE_FEWER] = (struct difference_values){ "replicas", { before, after } };
+}
+
 /* The target is assumed to have traffic. */
 static void
-compare_target(struct run *run, struct finding *f)
+compare_target(struct comparison *run, struct finding *f)
 {
 	const struct object_version before = get_version(f, BEFORE), after = get_version(f, AFTER);
 	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] }, edited = shadow;
@@ -162,6 +230,8 @@ compare_target(struct run *run, struct finding *f)
 	    (struct rule_side){ after.policy, input_after, shadow.candidate_result.rules });
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
 	    reference_size(&result, &shadow), &f->difference);
+	if (f->object->inner != NULL)
+		compare_stored_count(&result, &shadow, &f->difference);
 	f->difference.has_traffic = true;
 	f->blind = run->options->spec == NULL && !result.evidence.warm &&
 	    result.evidence.samples == 0 &&
@@ -170,13 +240,13 @@ compare_target(struct run *run, struct finding *f)
 }
 
 static bool
-creates_object(const struct run *run)
+creates_object(const struct comparison *run)
 {
 	return run->options->spec != NULL && run->options->spec->is_new;
 }
 
 static struct rule_side
-evaluate_circuit_rules(const struct run *run, const struct finding *f, int side)
+evaluate_circuit_rules(const struct comparison *run, const struct finding *f, int side)
 {
 	const struct rule_side empty = { .policy = f->object->versions[side].policy };
 	struct pipeline_circuit_preview preview;
@@ -191,7 +261,7 @@ evaluate_circuit_rules(const struct run *run, const struct finding *f, int side)
 
 /* Returns the harm that the change would do in an outage, or NULL. */
 static const char *
-compare_circuit(struct run *run, struct finding *f)
+compare_circuit(struct comparison *run, struct finding *f)
 {
 	struct object_version sides[SIDES] = { get_version(f, BEFORE), get_version(f, AFTER) };
 	struct tick tick = *run->tick;
@@ -225,7 +295,7 @@ compare_circuit(struct run *run, struct finding *f)
 
 /* Carries the target's earlier size over from recent changes, or starts from its current one. */
 static void
-track_peak(const struct run *run, struct finding *f)
+track_peak(const struct comparison *run, struct finding *f)
 {
 	struct value peaks = run->options->peaks;
 	uint64_t before = f->difference.needed;
@@ -245,7 +315,7 @@ track_peak(const struct run *run, struct finding *f)
 
 /* Returns the harm that the live results show, or NULL. */
 static const char *
-find_harm(const struct run *run, const struct finding *f)
+find_harm(const struct comparison *run, const struct finding *f)
 {
 	static const enum difference_kind outages[] = { DIFFERENCE_FAILURE, DIFFERENCE_REJECTS,
 		DIFFERENCE_FEWER, DIFFERENCE_CALL_SETTING };
@@ -282,7 +352,7 @@ capacity(const struct difference *d, int side)
 }
 
 static void
-compare_live(struct run *run, struct finding *f)
+compare_live(struct comparison *run, struct finding *f)
 {
 	struct difference *d = &f->difference;
 	const char *risk = NULL;
@@ -349,7 +419,7 @@ may_shrink_with_metrics(const struct finding *f)
 /* Returns the row from which the stress tests start. They model one set of metrics, and a
  * target's `max` is meant to limit a peak, so only what configures the policy may differ. */
 static struct value
-stress_baseline(const struct run *run, const struct dry_run_object *object)
+stress_baseline(const struct comparison *run, const struct dry_run_object *object)
 {
 	static const char *const fields[] = { SPEC_FIELD(target, settings),
 		SPEC_FIELD(target, parameters), SPEC_FIELD(target, labels) };
@@ -364,7 +434,7 @@ stress_baseline(const struct run *run, const struct dry_run_object *object)
 }
 
 static void
-compare_under_stress(struct run *run, struct finding *f)
+compare_under_stress(struct comparison *run, struct finding *f)
 {
 	struct stress_subject subject = { .tick = run->tick,
 		.kind = f->object->kind,
@@ -381,6 +451,7 @@ compare_under_stress(struct run *run, struct finding *f)
 	if (subject.kind == ROW_TARGET)
 		subject.input = evaluate_target(run, f, subject.row, NULL).input;
 	stress_test(&subject, run->scratch, &result);
+	f->is_stressed = true;
 	run->fuel += result.fuel;
 	if (result.verdict != ROW_VERDICT_PASSED) {
 		/* Waiting changes neither a trade-off nor the number of steps. */
@@ -393,7 +464,7 @@ compare_under_stress(struct run *run, struct finding *f)
 }
 
 static void
-stress_sample(struct run *run)
+stress_sample(struct comparison *run)
 {
 	struct sample {
 		size_t n;
@@ -404,7 +475,8 @@ stress_sample(struct run *run)
 		struct finding *f = &run->findings[i];
 		struct sample *sample = f->object->kind == ROW_TARGET ? &targets : &circuits;
 
-		if (f->verdict == ROW_VERDICT_FAILED || f->object->is_unchanged)
+		if (f->verdict == ROW_VERDICT_FAILED || f->object->is_unchanged ||
+		    f->object->versions == NULL)
 			continue;
 		if (sample->n++ >= STRESSED_MAX || sample->fuel > STRESSED_FUEL) {
 			run->unstressed++;
@@ -454,7 +526,7 @@ compare_effect(const void *left, const void *right)
 }
 
 static struct value
-peaks_value(const struct run *run)
+peaks_value(const struct comparison *run)
 {
 	struct value *items = arena_array(run->arena, PEAKS_MAX, sizeof(*items));
 	size_t n = 0;
@@ -472,7 +544,7 @@ peaks_value(const struct run *run)
 
 /* Summarizes the sorted findings in one line, which fits STATE_NOTE_MAX. */
 static const char *
-build_reason(const struct run *run)
+build_reason(const struct comparison *run)
 {
 	char *reason = arena_strdup(run->arena, "");
 	size_t n = 0;
@@ -503,7 +575,7 @@ compare_settings(const void *left, const void *right)
 
 /* Lists the changed settings, once for all objects that have the same changes. */
 static const char *
-settings_text(const struct run *run)
+settings_text(const struct comparison *run)
 {
 	const struct finding *all = run->findings;
 	struct buf text = { 0 };
@@ -530,7 +602,7 @@ settings_text(const struct run *run)
 
 /* Lists each new error of a built-in function once, with the first object that has it. */
 static const char *
-errors_text(const struct run *run)
+errors_text(const struct comparison *run)
 {
 	struct buf text = { 0 };
 	struct map seen = { 0 };
@@ -573,7 +645,7 @@ result_text(struct arena *arena, const struct difference *d, int side)
 }
 
 static struct value
-findings_value(const struct run *run)
+findings_value(const struct comparison *run)
 {
 	struct arena *arena = run->arena;
 	struct value *rows = arena_array(arena, LISTED_MAX, sizeof(*rows));
@@ -603,36 +675,187 @@ findings_value(const struct run *run)
 		.reason = row_text(str_from_c(build_reason(run)))));
 }
 
-struct value
-dry_run_findings(const struct dry_run_options *options, struct tick *tick,
+/* Inner layers */
+
+/* Returns the error of an inner layer that cannot be loaded, or NULL. */
+static const char *
+find_load_error(const struct comparison *run, const struct policy *policy)
+{
+	for (int level = 0; level < (int)scope_level(run->options->scope); level++) {
+		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
+
+		if (layer != NULL && layer->error != NULL)
+			return layer->error;
+	}
+	return NULL;
+}
+
+/* Returns what the change does to the object of `f` under `versions`, which have all its layers. */
+static struct finding
+compare_all_layers(struct comparison *run, const struct finding *f,
+    const struct policy_active *versions, size_t *n_stressed)
+{
+	struct dry_run_object object = { .kind = f->object->kind,
+		.rows = { f->object->rows[BEFORE], f->object->rows[AFTER] },
+		.versions = versions };
+	struct finding full = { .object = &object, .ref = f->ref };
+
+	compare_live(run, &full);
+	/* To clear a finding, the object must also pass the tests that follow the live input. */
+	if (f->verdict > ROW_VERDICT_PASSED && full.verdict != ROW_VERDICT_FAILED) {
+		if (f->is_stressed || (*n_stressed)++ < STRESSED_MAX)
+			compare_under_stress(run, &full);
+		else if (may_shrink_with_metrics(&full))
+			require_metrics(&full);
+	}
+	arena_reset(run->scratch);
+	full.object = f->object;
+	return full;
+}
+
+static const char *
+describe_effect(struct arena *arena, const struct finding *f)
+{
+	if (f->text != NULL)
+		return f->text;
+	return arena_printf(arena, "%s -> %s", result_text(arena, &f->difference, BEFORE),
+	    result_text(arena, &f->difference, AFTER));
+}
+
+/* Leaves `f` with the milder of its verdicts with and without the inner layers. */
+static void
+try_inner_layers(struct comparison *run, struct dry_run_policies *policies, struct finding *f,
+    size_t *n_stressed)
+{
+	struct inner_layers *inner = f->object->inner;
+	struct finding worst = { 0 };
+
+	for (size_t i = 0; !inner->is_compiled && i < inner->n_rollouts; i++)
+		dry_run_policies_get(policies, inner->scope, inner->rollouts[i],
+		    inner->versions[i]);
+	inner->is_compiled = true;
+	for (size_t i = 0; i < inner->n_rollouts; i++) {
+		struct finding full;
+
+		/* A layer that already fails would hide the change. */
+		if (find_load_error(run, inner->versions[i][BEFORE].policy) != NULL)
+			return;
+		full = compare_all_layers(run, f, inner->versions[i], n_stressed);
+		if (i == 0 || full.verdict > worst.verdict)
+			worst = full;
+	}
+	f->has_tried_inner = true;
+	if (worst.verdict > f->verdict) {
+		f->inner_effect = describe_effect(run->arena, &worst);
+	} else if (worst.verdict < f->verdict) {
+		f->verdict = worst.verdict;
+		f->text = worst.text;
+		f->difference = worst.difference;
+	}
+}
+
+void
+dry_run_compare_inner(struct comparison *run, struct dry_run_policies *policies)
+{
+	const int64_t deadline_ns = clock_process_ns() + INNER_CPU_S * NS_PER_S;
+	/* The copy has its own counters, and looks only for the errors that end a limit. */
+	struct comparison pass = *run;
+	size_t n_stressed = 0;
+
+	pass.n_circuits = 0;
+	pass.errors.is_incomplete = true;
+	run->tick->fuel_used = &pass.fuel;
+	sandbox_limit_cpu(INNER_CPU_S); /* A compilation cannot be interrupted otherwise. */
+	/* The findings that hold the change get the time first. */
+	qsort(run->findings, run->evaluated, sizeof(*run->findings), compare_severity);
+	for (size_t i = 0; i < run->evaluated && clock_process_ns() < deadline_ns; i++) {
+		struct inner_layers *inner = run->findings[i].object->inner;
+
+		if (inner == NULL || inner->fuel > INNER_FUEL + inner->n_tried * OBJECT_FUEL)
+			continue;
+		pass.fuel = pass.errors.fuel_used = 0;
+		try_inner_layers(&pass, policies, &run->findings[i], &n_stressed);
+		inner->fuel += pass.fuel + pass.errors.fuel_used;
+		inner->n_tried++;
+	}
+	run->tick->fuel_used = NULL;
+	sandbox_limit_cpu(INNER_CPU_S); /* for the output */
+}
+
+/* Lists the effects that only inner layers cause, and counts the objects that were not tried. */
+static const char *
+inner_text(const struct comparison *run)
+{
+	struct buf text = { 0 };
+	size_t n = 0, n_untried = 0;
+
+	for (size_t i = 0; i < run->evaluated; i++) {
+		const struct finding *f = &run->findings[i];
+
+		n_untried += f->object->inner != NULL && !f->has_tried_inner;
+		if (f->inner_effect != NULL && n++ < REASON_FINDINGS_MAX)
+			buf_printf(&text, "%s" STR_FMT ": %.*s",
+			    n == 1 ? "through the rules of inner scopes, which cannot hold it, the "
+				     "change affects " :
+				     "; ",
+			    STR_ARG(f->ref.key), REASON_FINDING_BYTES, f->inner_effect);
+	}
+	if (n > REASON_FINDINGS_MAX)
+		buf_printf(&text, "; and %zu more", n - REASON_FINDINGS_MAX);
+	if (n_untried != 0)
+		buf_printf(&text,
+		    "%s%zu %s tried without the rules of inner scopes, which need too much time or "
+		    "do not load",
+		    n == 0 ? "" : "; ", n_untried, n_untried == 1 ? "object was" : "objects were");
+	utf8_sanitize((char *)buf_cstr(&text));
+	return buf_cstr(&text);
+}
+
+/* All objects */
+
+struct comparison *
+dry_run_compare(const struct dry_run_options *options, struct tick *tick,
     const struct dry_run_object objects[], size_t n)
 {
-	struct run run = { options, tick, arena_new(), arena_new(), .n = n };
-	struct value peaks, findings;
-	const char *errors;
+	struct arena *arena = arena_new();
+	struct comparison *run = arena_alloc(arena, sizeof(*run));
+	const uint64_t fuel = LIVE_FUEL + n * OBJECT_FUEL;
 
-	row_rollout_rules_read(VALUE_UNDEF, &run.rules);
-	run.findings = arena_array(run.arena, n + 1, sizeof(*run.findings));
-	run.errors.fuel = LIVE_FUEL + n * OBJECT_FUEL;
-	tick->fuel_used = &run.fuel;
-	for (; run.evaluated < n && run.fuel <= LIVE_FUEL + n * OBJECT_FUEL; run.evaluated++) {
-		struct finding *f = &run.findings[run.evaluated];
+	*run = (struct comparison){ options, tick, arena, arena_new(), .n = n };
+	row_rollout_rules_read(VALUE_UNDEF, &run->rules);
+	run->findings = arena_array(arena, n + 1, sizeof(*run->findings));
+	run->errors.fuel = fuel;
+	run->errors.first_hidden_level = first_hidden_level(run);
+	tick->fuel_used = &run->fuel;
+	for (; run->evaluated < n && run->fuel <= fuel; run->evaluated++) {
+		struct finding *f = &run->findings[run->evaluated];
 
-		*f = (struct finding){ .object = &objects[run.evaluated] };
+		*f = (struct finding){ .object = &objects[run->evaluated], .settings = "" };
 		row_object_ref_read(f->object->rows[BEFORE], &f->ref);
-		compare_live(&run, f);
-		arena_reset(run.scratch);
+		if (f->object->versions != NULL)
+			compare_live(run, f);
+		arena_reset(run->scratch);
 	}
-	run.out_of_fuel = run.evaluated < n;
+	run->out_of_fuel = run->evaluated < n;
 	/* This sorts the most affected objects to the front, where the sample is taken. */
-	peaks = peaks_value(&run);
-	if (!creates_object(&run))
-		stress_sample(&run);
+	run->peaks = peaks_value(run);
+	if (!creates_object(run))
+		stress_sample(run);
 	tick->fuel_used = NULL;
-	findings = findings_value(&run);
-	errors = errors_text(&run);
-	return OBJECT(run.arena, { "findings", findings }, { "peaks", peaks },
-	    { "errors", value_string_c(errors) }, { "breaks_limit", value_bool(run.breaks_limit) },
-	    { "settings", value_string_c(settings_text(&run)) },
-	    { "may_pass_later", value_bool(!run.out_of_fuel) });
+	return run;
+}
+
+struct value
+dry_run_output(struct comparison *run)
+{
+	/* The texts list the objects in the order that findings_value() leaves. */
+	const struct value findings = findings_value(run);
+	const char *errors = errors_text(run), *inner = inner_text(run);
+
+	return OBJECT(run->arena, { "findings", findings }, { "peaks", run->peaks },
+	    { "errors", value_string_c(errors) }, { "inner", value_string_c(inner) },
+	    { "breaks_limit", value_bool(run->breaks_limit) },
+	    { "breaks_outer_rule", value_bool(run->breaks_outer_rule) },
+	    { "settings", value_string_c(settings_text(run)) },
+	    { "may_pass_later", value_bool(!run->out_of_fuel) });
 }

@@ -2,15 +2,29 @@
  * sandbox, which exits without freeing anything. */
 #pragma once
 
-#include "controller/bundles/dry_run.h"
-#include "controller/bundles/rule_counts.h"
+#include "controller/bundles/dry_run_policies.h"
 #include "decision/pipeline/pipeline.h"
+
+/* The objects that have the same layers within the scope of the change. */
+struct inner_layers {
+	struct scope scope; /* the innermost of these layers */
+	/* The rollouts under which the objects are tried. NULL stands for the active versions. */
+	const struct catalog_bundle *rollouts[SCOPE_LEVELS];
+	size_t n_rollouts;
+	/* The remaining members start at zero, and belong to dry_run_findings.c. */
+	struct policy_active versions[SCOPE_LEVELS][SIDES];
+	bool is_compiled;
+	uint64_t fuel, n_tried;
+};
 
 /* A target or circuit that the change affects. */
 struct dry_run_object {
 	enum row_object kind;
 	struct value rows[SIDES];
-	const struct policy_active *versions; /* one for each side */
+	/* The layers of the change's scope and of the outer ones, for each side. It is NULL if the
+	 * change affects only inner layers. */
+	const struct policy_active *versions;
+	struct inner_layers *inner; /* NULL if it has none */
 	bool is_unchanged; /* The bundle is already active, so only its matches are counted. */
 	struct rule_counts *counts; /* receives its matches; may be NULL */
 };
@@ -22,11 +36,25 @@ struct dry_run_object {
 	FIELD(rules, LIST, OPTIONAL, "the objects that each rule matches") \
 	FIELD(errors, STR, OPTIONAL, "a note on new errors of built-in functions") \
 	FIELD(breaks_limit, BOOL, OPTIONAL, "such an error ends a limit") \
+	FIELD(breaks_outer_rule, BOOL, OPTIONAL, "a rule of an outer scope starts to fail") \
+	FIELD(conflict_level, U64, OPTIONAL, "of the rule that a size contradicts") \
+	FIELD(overruled, STR, OPTIONAL, "a note on the rules that outer ones overrule") \
+	FIELD(inner, STR, OPTIONAL, "a note on the effects under the rules of inner scopes") \
 	FIELD(settings, STR, OPTIONAL, "changed settings") \
 	FIELD(may_pass_later, BOOL, OPTIONAL, "only metrics are missing")
 WIRE_STRUCT(dry_run_output, DRY_RUN_OUTPUT)
 
-/* Evaluates the objects on the windows of `tick`, within a number of steps that depends only
- * on `n`. Returns a dry_run_output without `rules`. */
-struct value dry_run_findings(const struct dry_run_options *options, struct tick *tick,
+struct comparison;
+
+/* Evaluates the objects without their inner layers, on the windows of `tick`, within a number of
+ * steps that depends only on `n`. The result borrows all arguments. */
+struct comparison *dry_run_compare(const struct dry_run_options *options, struct tick *tick,
     const struct dry_run_object objects[], size_t n);
+
+/* Evaluates the objects that have inner layers once more, under all their layers. That can only
+ * clear findings. It limits the process to a few more seconds of CPU time, and an inner bundle may
+ * end the process, so write the earlier output first. */
+void dry_run_compare_inner(struct comparison *run, struct dry_run_policies *policies);
+
+/* Returns the findings so far, as a dry_run_output without the members about rule counts. */
+struct value dry_run_output(struct comparison *run);

@@ -23,7 +23,7 @@ typedef void document_done_fn(enum err code, const char *text, struct value resu
     uint64_t revision, void *data);
 
 struct document {
-	struct str region, path, principal;
+	struct str region, namespace, path, principal;
 	struct str client; /* with `seq`, the deduplication key; may be empty */
 	uint64_t seq;
 	bool rbac_enforced; /* as in struct request */
@@ -39,7 +39,7 @@ struct document {
 	struct request *request;
 };
 
-/* Validates a document against every active bundle that would see it, and
+/* Validates a document against the bundle of its own scope, and
  * commits it as active or held, unless it is unchanged. Call on the leader. Copies
  * `document`. If the result is OK, `done` is called once; the only error is ERR_BUSY. */
 MUST_CHECK enum err document_submit(struct bundle_service *service, const struct document *document,

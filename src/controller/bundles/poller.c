@@ -222,6 +222,7 @@ submit_document(struct source *source, const struct row_document *row)
 	struct held_change held;
 	struct document document = {
 		.region = row->region,
+		.namespace = row->namespace,
 		.path = row->path,
 		.principal = runtime_principal(source->poller->rt, arena),
 		.text = buf_str(&source->body),

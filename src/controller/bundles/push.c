@@ -192,19 +192,25 @@ push_plan(struct push *push, const struct bundle *bundle)
 }
 
 static void
-run_dry_run(struct push *push, const struct bundle *bundle)
+run_dry_run(struct push *push, const struct bundle *bundle, struct str archive)
 {
 	struct request *request = push->request;
 	const struct dry_run_options options = {
 		.service = push->service,
-		.region = request->routing.region,
+		.scope = SCOPE_OF(request->routing),
 		.bundle = bundle,
+		.content = archive,
 		.sha256 = push->sha256,
 		.request = request,
 		.queried = push->queried,
 	};
 
 	push->dry_run = dry_run(&options, request->arena);
+	if (push->dry_run.breaks_outer_rule)
+		validation_fail(&push->validation, ERR_REFUSED,
+		    "the settings in data.regent break a rule of an outer scope, which no approval "
+		    "allows: " STR_FMT,
+		    STR_ARG(push->dry_run.reason));
 }
 
 /* Returns the digest of the source's last delivery if that had the same files, or an empty string.
@@ -263,7 +269,7 @@ validate_job(void *data)
 			add_notes(push, arena, &bundle);
 		if (push->validation.code == OK && push->args.activate.tag != VALUE_FALSE) {
 			push_plan(push, &bundle);
-			run_dry_run(push, &bundle);
+			run_dry_run(push, &bundle, push->bytes);
 		}
 	}
 	arena_free(arena);
@@ -307,7 +313,7 @@ dry_run_version_job(void *data)
 		e = bundle_read_archive(arena, buf_str(&archive), &bundle, &diag);
 	if (e == OK) {
 		sha256_hex(archive.data, archive.len, push->sha256);
-		run_dry_run(push, &bundle);
+		run_dry_run(push, &bundle, buf_str(&archive));
 		push_plan(push, &bundle);
 	} else {
 		validation_fail(&push->validation, e, "%s", diag.text);

@@ -122,40 +122,22 @@ resolve(struct reactivation *r, struct state_view *view)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Runs the dry run of the default bundle, if there is one, in the region. */
+/* Tries the removal of a region's bundle if "*" has one, whose entry points would take over. */
 static enum err
 dry_run_default(struct reactivation *r)
 {
-	struct arena *arena = arena_new();
-	struct value row = VALUE_UNDEF;
-	struct buf archive = { 0 };
-	struct row_active active;
 	struct state_view *view;
-	struct bundle bundle;
-	uint64_t size;
+	bool has_default;
 	enum err e = replica_open_view(r->request->replica, &view, &r->diag);
 
-	if (e == OK) {
-		e = state_get(view, STATE_TABLE_ACTIVE, STR("*"), arena, &row, &r->diag);
-		row_active_read(row, &active);
-		if (e == OK)
-			e = active.sha256.len == 0 ?
-			    ERR_NOTFOUND :
-			    state_bundle_read(view, active.sha256, 0, STATE_BUNDLE_MAX, &archive,
-				&size, &r->diag);
-		state_view_close(view);
-	}
-	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), &bundle, &r->diag);
-	if (e == OK) {
-		r->options.bundle = &bundle;
-		r->options.sha256 = arena_strndup(arena, active.sha256.p, active.sha256.len);
+	if (e != OK)
+		return e;
+	has_default = scope_is_under_bundle(view, GLOBAL_SCOPE, r->request->arena);
+	state_view_close(view);
+	r->options.removes_bundle = true;
+	if (has_default)
 		r->dry_run = dry_run(&r->options, r->request->arena);
-		r->options.bundle = NULL;
-	}
-	buf_fini(&archive);
-	arena_free(arena);
-	return e == ERR_NOTFOUND ? OK : e;
+	return OK;
 }
 
 static void
@@ -174,7 +156,8 @@ verify_job(void *data)
 		r->e = signature_check_stored(view, r->request->routing.region, r->owner, r->sha256,
 		    &r->proof, &r->diag);
 	state_view_close(view);
-	if (r->e == OK && r->deletes_active && !r->approved && !str_eq_c(r->options.region, "*"))
+	if (r->e == OK && r->deletes_active && !r->approved &&
+	    !str_eq_c(r->options.scope.region, "*"))
 		r->e = dry_run_default(r);
 }
 
@@ -208,7 +191,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 		.args = args,
 		.owner = request->routing.region,
 		.options = {
-		    .service = service, .region = request->routing.region, .request = request } };
+		    .service = service, .scope = SCOPE_OF(request->routing), .request = request } };
 	if (kind == STATE_DELETE_BUNDLE) {
 		r->approved = dry_run_take_approval(request->arena, &r->args);
 		IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,

@@ -1,4 +1,4 @@
-/* Compares the sizes that a spec forces with the sizes that the region's rules allow.
+/* Compares the sizes that a spec forces with the sizes that the rules of one scope allow.
  *
  * Under `at_most 10`, an edit from `min: 4` to `min: 20` is a conflict. Once that is approved,
  * `min: 15` and a new label are none, but `min: 21` is. Each spec is evaluated on its own, because
@@ -45,6 +45,7 @@ static const struct {
 
 struct conflict_check {
 	const struct size_change *change;
+	enum scope_level level; /* of the rules that it checks */
 	const struct tick *tick;
 	const struct pipeline_observed *observed;
 	struct row_target stored;
@@ -60,6 +61,24 @@ struct evaluated_spec { /* At one time. All zeros contradicts nothing. */
 	struct rule_results rules;
 };
 
+/* Returns `replicas` within the floors and ceilings of the outer scopes. */
+static uint64_t
+within_outer_limits(const struct conflict_check *check, const struct rule_results *rules,
+    uint64_t replicas)
+{
+	uint64_t floor = 0, ceiling = UINT64_MAX;
+
+	for (size_t i = 0; i < rules->matches.n; i++) {
+		const struct rule_match *match = &rules->matches.items[i];
+
+		if (match->origin.level > check->level && match->kind == RULE_AT_LEAST)
+			floor = MAX(floor, (uint64_t)match->value);
+		if (match->origin.level > check->level && match->kind == RULE_AT_MOST)
+			ceiling = MIN(ceiling, (uint64_t)match->value);
+	}
+	return MIN(MAX(replicas, floor), ceiling);
+}
+
 static void
 read_limits(const struct conflict_check *check, const struct tick_result *result,
     struct evaluated_spec *ret)
@@ -71,8 +90,15 @@ read_limits(const struct conflict_check *check, const struct tick_result *result
 		    (uint64_t)match->value;
 		uint64_t strictest = ret->limits[match->kind].replicas;
 
-		if (match->origin.level == LEVEL_NAMESPACE || replicas == NO_SIZE)
+		if (match->origin.level != check->level || replicas == NO_SIZE)
 			continue;
+		/* A spec need not obey a floor or a ceiling as far as an outer one overrules it. */
+		if (match->kind == RULE_AT_LEAST)
+			replicas = MIN(replicas,
+			    within_outer_limits(check, &result->rules, replicas));
+		if (match->kind == RULE_AT_MOST)
+			replicas = MAX(replicas,
+			    within_outer_limits(check, &result->rules, replicas));
 		/* No ceiling takes the last replica of a target that may not scale to zero. */
 		if (match->kind == RULE_AT_MOST && result->spec.min != 0)
 			replicas = MAX(replicas, UINT64_C(1));
@@ -141,28 +167,34 @@ count_excess(const struct evaluated_spec *spec, uint64_t size, enum rule_kind ki
 }
 
 static const char *
+describe_owner(const struct rule_origin *origin)
+{
+	return origin->level == LEVEL_GLOBAL ? "the global" : "the region's";
+}
+
+static const char *
 describe_conflict(struct arena *arena, const struct evaluated_spec *spec, const char *name,
     uint64_t size, enum rule_kind kind)
 {
-	return arena_printf(arena,
-	    "%s %" PRIu64 " contradicts the region's rule %s %s%" PRIu64 ": %s", name, size,
-	    rule_kinds[kind].name, (RULE_BIT(kind) & RULE_HOLDS) != 0 ? "at a size of " : "",
-	    spec->limits[kind].replicas, rule_match_text(arena, spec->limits[kind].match));
+	return arena_printf(arena, "%s %" PRIu64 " contradicts %s rule %s %s%" PRIu64 ": %s", name,
+	    size, describe_owner(&spec->limits[kind].match->origin), rule_kinds[kind].name,
+	    (RULE_BIT(kind) & RULE_HOLDS) != 0 ? "at a size of " : "", spec->limits[kind].replicas,
+	    rule_match_text(arena, spec->limits[kind].match));
 }
 
 /* A package that fails has no limits, so a parameter that makes it fail would escape them all. */
 static const char *
-find_new_failure(struct arena *arena, const struct rule_results *before,
+find_new_failure(const struct conflict_check *check, const struct rule_results *before,
     const struct rule_results *after)
 {
 	for (size_t i = 0; i < after->failures.n; i++) {
 		const struct rule_failure *failure = &after->failures.items[i];
 		const struct rule_origin *origin = &failure->origin;
 
-		if (origin->level != LEVEL_NAMESPACE && !rule_results_has_failed(before, origin))
-			return arena_printf(arena,
-			    "the spec makes the region's package %s fail at %s:%u: %s",
-			    origin->package, origin->file, origin->line, failure->text);
+		if (origin->level == check->level && !rule_results_has_failed(before, origin))
+			return arena_printf(check->arena,
+			    "the spec makes %s package %s fail at %s: %s", describe_owner(origin),
+			    origin->package, rule_origin_text(check->arena, origin), failure->text);
 	}
 	return NULL;
 }
@@ -188,7 +220,7 @@ find_conflict_at(const struct conflict_check *check, const struct row_target_spe
 				return describe_conflict(check->arena, &after,
 				    size_fields[field].name, after.sizes[field], kind);
 	}
-	return find_new_failure(check->arena, &before.rules, &after.rules);
+	return find_new_failure(check, &before.rules, &after.rules);
 }
 
 /* A rule may depend on the time, so each scheduled period is checked at its next start. */
@@ -217,10 +249,10 @@ find_spec_conflict(const struct conflict_check *check)
 }
 
 const char *
-rule_conflict_find(const struct size_change *change, const struct tick *tick,
-    const struct pipeline_observed *observed, struct arena *arena)
+rule_conflict_find(const struct size_change *change, enum scope_level level,
+    const struct tick *tick, const struct pipeline_observed *observed, struct arena *arena)
 {
-	struct conflict_check check = { change, tick, observed, .arena = arena };
+	struct conflict_check check = { change, level, tick, observed, .arena = arena };
 	struct evaluated_spec stored;
 
 	row_target_read(change->row, &check.stored);

@@ -1,5 +1,5 @@
-/* Finds where a target's spec or override contradicts a rule of its region. Both overrule every
- * rule at a tick, so only admission can make a region's limits binding for its teams. */
+/* Finds where a target's spec or override contradicts a rule of its region or of "*". Both overrule
+ * every rule at a tick, so only admission can make a scope's limits binding for the inner ones. */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"
@@ -13,7 +13,7 @@ struct size_change {
 	uint64_t size; /* that a hold keeps; UINT64_MAX if it is unknown */
 };
 
-/* Returns one line about a conflict that the change creates or worsens, in `arena`, or NULL.
- * It evaluates the policy of `tick`, so call it in the sandbox. */
-const char *rule_conflict_find(const struct size_change *change, const struct tick *tick,
-    const struct pipeline_observed *observed, struct arena *arena);
+/* Returns one line about a conflict with the rules of `level` that the change creates or worsens,
+ * in `arena`, or NULL. It evaluates the policy of `tick`, so call it in the sandbox. */
+const char *rule_conflict_find(const struct size_change *change, enum scope_level level,
+    const struct tick *tick, const struct pipeline_observed *observed, struct arena *arena);

@@ -3,14 +3,20 @@
 
 #include "api/wire/wire.h"
 
+enum { OVERRULED_LISTED_MAX = 5 }; /* rules in the note */
+
 struct rule_count {
 	int64_t evaluated, matches; /* objects */
 	int64_t last_match; /* the object's number, because it can give several reasons */
-	bool is_covered; /* The rule's namespace has an object, of whatever kind. */
+	int64_t overruled,
+	    last_overruled; /* like `matches`, for those that an outer rule overrules */
+	const char *first_overruled; /* describes the first of those */
 	bool changes; /* A document makes it start or stop matching an object. */
 };
 
 struct rule_counts {
+	struct arena *arena;
+	struct scope scope;
 	const struct rule_set *sets[SIDES];
 	struct rule_count *by_rule[SIDES];
 	int64_t n_objects;
@@ -27,20 +33,22 @@ bool
 rule_is_same(const struct rule *a, const struct rule *b)
 {
 	return a->kind == b->kind && str_eq(a->reason, b->reason) &&
-	    strcmp(a->origin.package, b->origin.package) == 0;
+	    rule_origin_same_package(&a->origin, &b->origin);
 }
 
 /* Counting */
 
 struct rule_counts *
-rule_counts_new(struct arena *arena, const struct policy_active versions[SIDES], bool is_document)
+rule_counts_new(struct arena *arena, struct scope scope, const struct policy_active versions[SIDES],
+    bool is_document)
 {
 	struct rule_counts *counts = arena_zalloc(arena, sizeof(*counts));
 
+	counts->arena = arena;
+	counts->scope = scope;
 	counts->is_document = is_document;
 	for (int side = 0; side < SIDES; side++) {
-		/* A bundle that does not compile before a document still has the same rules. */
-		counts->sets[side] = policy_rule_set(versions[is_document ? AFTER : side].policy);
+		counts->sets[side] = policy_rule_set(versions[side].policy);
 		counts->by_rule[side] = arena_zalloc(arena,
 		    counts->sets[side]->rules.n * sizeof(struct rule_count));
 	}
@@ -53,14 +61,8 @@ count_side(struct rule_counts *counts, int side, const struct rule_comparison *o
 	const struct rule_results *results = &object->sides[side].results;
 	const struct rule_set *set = counts->sets[side];
 
-	if (set->rules.n == 0)
-		return;
-	for (size_t i = 0; i < set->rules.n; i++) {
-		struct rule_count *count = &counts->by_rule[side][i];
-
-		count->evaluated += rule_runs_for(&set->rules.items[i], object);
-		count->is_covered = true;
-	}
+	for (size_t i = 0; i < set->rules.n; i++)
+		counts->by_rule[side][i].evaluated += rule_runs_for(&set->rules.items[i], object);
 	for (size_t i = 0; i < results->matches.n; i++) {
 		struct rule_count *count = &counts->by_rule[side][results->matches.items[i].rule];
 
@@ -70,23 +72,93 @@ count_side(struct rule_counts *counts, int side, const struct rule_comparison *o
 	}
 }
 
+/* Returns the match of an outer scope that overrules the limit `own`, or NULL. */
+static const struct rule_match *
+find_overruler(const struct rule_results *results, const struct rule_match *own)
+{
+	const struct rule_match *winner = rule_results_winner(results);
+
+	if (own->effect == RULE_OVERRULED && winner != NULL &&
+	    winner->origin.level > own->origin.level)
+		return winner;
+	/* The spec may set the size now, but a floor and a ceiling still contradict each other. */
+	for (size_t i = 0; i < results->matches.n; i++) {
+		const struct rule_match *outer = &results->matches.items[i];
+		bool caps_floor = own->kind == RULE_AT_LEAST && outer->kind == RULE_AT_MOST &&
+		    outer->value < own->value;
+		bool lifts_ceiling = own->kind == RULE_AT_MOST && outer->kind == RULE_AT_LEAST &&
+		    outer->value > own->value;
+
+		if (outer->origin.level > own->origin.level && (caps_floor || lifts_ceiling))
+			return outer;
+	}
+	return NULL;
+}
+
+/* Returns a text such as "at_least 15: the sale (eu/shop: sale.rego:3)". */
+static const char *
+describe_match(struct arena *arena, const struct rule_match *match)
+{
+	const struct rule_kind_info *kind = &rule_kinds[match->kind];
+
+	return arena_printf(arena, "%s%s: %s", kind->name,
+	    kind->type == RULE_TYPE_NUMBERS ? arena_printf(arena, " %g", match->value) : "",
+	    rule_match_text(arena, match));
+}
+
+static void
+count_overruled(struct rule_counts *counts, const struct rule_comparison *object)
+{
+	const struct rule_results *results = &object->sides[AFTER].results;
+
+	for (size_t i = 0; i < results->matches.n; i++) {
+		const struct rule_match *own = &results->matches.items[i], *outer;
+		struct rule_count *count = &counts->by_rule[AFTER][own->rule];
+
+		if (own->origin.level != scope_level(counts->scope) ||
+		    count->last_overruled == counts->n_objects)
+			continue;
+		outer = find_overruler(results, own);
+		if (outer == NULL)
+			continue;
+		count->last_overruled = counts->n_objects;
+		if (count->overruled++ == 0)
+			count->first_overruled = arena_printf(counts->arena,
+			    "%s is overruled by %s for " STR_FMT,
+			    describe_match(counts->arena, own),
+			    describe_match(counts->arena, outer), STR_ARG(object->key));
+	}
+}
+
+/* Returns the count before a document of the rule `i` after it. Both sides have the same rules,
+ * unless the bundle did not compile before. */
+static struct rule_count
+count_before(const struct rule_counts *counts, size_t i)
+{
+	return counts->sets[BEFORE]->rules.n == counts->sets[AFTER]->rules.n ?
+	    counts->by_rule[BEFORE][i] :
+	    (struct rule_count){ 0 };
+}
+
 void
 rule_counts_add(struct rule_counts *counts, const struct rule_comparison *object)
 {
-	struct rule_count *before = counts->by_rule[BEFORE], *after = counts->by_rule[AFTER];
+	struct rule_count *after = counts->by_rule[AFTER];
 
 	counts->n_objects++;
 	count_side(counts, BEFORE, object);
 	count_side(counts, AFTER, object);
+	count_overruled(counts, object);
 	for (size_t i = 0; counts->is_document && i < counts->sets[AFTER]->rules.n; i++)
-		after[i].changes |= before[i].last_match != after[i].last_match;
+		after[i].changes |= count_before(counts, i).last_match != after[i].last_match;
 }
 
 /* Listing */
 
 static struct value
-row_value(const struct rule_counts *counts, int side, size_t i, struct arena *arena)
+row_value(const struct rule_counts *counts, int side, size_t i)
 {
+	struct arena *arena = counts->arena;
 	const struct rule *rule = &counts->sets[side]->rules.items[i];
 	const struct rule_count *count = &counts->by_rule[side][i];
 	bool is_counted = rule->kind != RULE_EXEMPT;
@@ -97,8 +169,10 @@ row_value(const struct rule_counts *counts, int side, size_t i, struct arena *ar
 	    { "matches", is_counted ? value_int(count->matches) : VALUE_UNDEF },
 	    { "evaluated", is_counted ? value_int(count->evaluated) : VALUE_UNDEF },
 	    { "matches_before",
-		counts->is_document ? value_int(counts->by_rule[BEFORE][i].matches) : VALUE_UNDEF },
-	    { "removed", side == BEFORE ? value_bool(true) : VALUE_UNDEF });
+		counts->is_document ? value_int(count_before(counts, i).matches) : VALUE_UNDEF },
+	    { "removed", side == BEFORE ? value_bool(true) : VALUE_UNDEF },
+	    { "empty_namespace",
+		counts->n_objects != 0 ? VALUE_UNDEF : row_text(counts->scope.namespace) });
 }
 
 static bool
@@ -110,20 +184,44 @@ has_rule(const struct rule_set *set, const struct rule *rule)
 	return false;
 }
 
-void
-rule_counts_list(const struct rule_counts *counts, struct arena *arena, struct rule_rows *rows)
+struct value
+rule_counts_list(const struct rule_counts *counts)
 {
 	const struct rule_set *before = counts->sets[BEFORE], *after = counts->sets[AFTER];
+	const enum scope_level own = scope_level(counts->scope);
+	VEC(struct value) rows = { 0 };
 
 	for (size_t i = 0; !counts->is_document && i < before->rules.n; i++) {
 		const struct rule *rule = &before->rules.items[i];
 		bool may_match = rule->kind == RULE_EXEMPT ||
 		    counts->by_rule[BEFORE][i].matches != 0;
 
-		if (may_match && !has_rule(after, rule))
-			avec_push(arena, &rows->list, row_value(counts, BEFORE, i, arena));
+		if (rule->origin.level == own && may_match && !has_rule(after, rule))
+			avec_push(counts->arena, &rows, row_value(counts, BEFORE, i));
 	}
 	for (size_t i = 0; i < after->rules.n; i++)
-		if (!counts->is_document || counts->by_rule[AFTER][i].changes)
-			avec_push(arena, &rows->list, row_value(counts, AFTER, i, arena));
+		if (after->rules.items[i].origin.level == own &&
+		    (!counts->is_document || counts->by_rule[AFTER][i].changes))
+			avec_push(counts->arena, &rows, row_value(counts, AFTER, i));
+	return value_array(rows.items, rows.n);
+}
+
+const char *
+rule_counts_overruled(const struct rule_counts *counts)
+{
+	struct buf text = { 0 };
+	size_t n = 0;
+
+	for (size_t i = 0; i < counts->sets[AFTER]->rules.n; i++) {
+		const struct rule_count *count = &counts->by_rule[AFTER][i];
+
+		if (count->overruled == 0 || n++ >= OVERRULED_LISTED_MAX)
+			continue;
+		buf_printf(&text, "%s%s", n == 1 ? "" : "; ", count->first_overruled);
+		if (count->overruled > 1)
+			buf_printf(&text, " and %lld more", (long long)count->overruled - 1);
+	}
+	if (n > OVERRULED_LISTED_MAX)
+		buf_printf(&text, "; %zu more rules are overruled", n - OVERRULED_LISTED_MAX);
+	return n == 0 ? "" : buf_move(counts->arena, &text).p;
 }

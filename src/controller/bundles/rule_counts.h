@@ -17,33 +17,32 @@ struct rule_side {
 
 struct rule_comparison { /* The rules of one object on both sides of a change. */
 	enum rule_objects kind;
-	struct str key, namespace;
+	struct str key;
 	struct rule_side sides[SIDES];
 };
 
 /* Returns true if a tick evaluates `rule` for the object. */
 bool rule_runs_for(const struct rule *rule, const struct rule_comparison *object);
 
-/* Returns true if two definitions, perhaps of different bundles, agree in their package, kind and
- * reason. */
+/* Returns true if two definitions, perhaps of different bundles, agree in their scope, package,
+ * kind and reason. */
 bool rule_is_same(const struct rule *a, const struct rule *b);
 
 struct rule_counts;
 
-/* Returns counts of zero in `arena`. They borrow the policies. With `is_document`, both are of the
- * same bundle. */
-struct rule_counts *rule_counts_new(struct arena *arena, const struct policy_active versions[SIDES],
-    bool is_document);
+/* Returns counts of zero for the rules of `scope`, in `arena`. They borrow the policies, which have
+ * no inner layer. With `is_document`, both are of the same bundles. */
+struct rule_counts *rule_counts_new(struct arena *arena, struct scope scope,
+    const struct policy_active versions[SIDES], bool is_document);
 
-/* Adds an object's results. They may come from any compilation of the same bundles. */
+/* Adds an object's results under these policies. */
 void rule_counts_add(struct rule_counts *counts, const struct rule_comparison *object);
 
-struct rule_rows {
-	VEC(struct value) list;
-};
+/* Returns rows with the fields of RULE_COUNT in cli/admin/confirm.c. For a bundle, they list the
+ * removed rules that match now, and then all of its own. For a document, they list the rules that
+ * start or stop matching an object. */
+struct value rule_counts_list(const struct rule_counts *counts);
 
-/* Appends rows in `arena`, with the fields of RULE_COUNT in cli/admin/confirm.c. For a bundle,
- * they list the removed rules that match now, and then all of its own. For a document, they list
- * the rules that start or stop matching an object. */
-void rule_counts_list(const struct rule_counts *counts, struct arena *arena,
-    struct rule_rows *rows);
+/* Returns one line about the limits that a rule of an outer scope overrules after the change, or
+ * "". It has the reason and the origin of that rule. */
+const char *rule_counts_overruled(const struct rule_counts *counts);

@@ -14,7 +14,7 @@ collect_errors(const struct examination *x, int side, const struct rule *rule)
 {
 	const struct rule_side *version = &x->object->sides[side];
 	const struct rego_eval eval = { .input = version->input,
-		.data = policy_data(version->policy),
+		.data = policy_layer(version->policy, rule->origin.level)->data,
 		.now_ns = x->tick_ns,
 		.seed = policy_seed(x->object->key, x->tick_ns),
 		.limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },
@@ -43,6 +43,7 @@ find_new_error(const struct examination *x, const struct rule *rule)
 	const struct rule_set *before = policy_rule_set(x->object->sides[BEFORE].policy);
 	struct rego_errors errors = collect_errors(x, AFTER, rule);
 	const struct rego_error *error = errors.list.items;
+	struct rule_origin origin = rule->origin;
 
 	for (size_t i = 0; errors.list.n != 0 && i < before->rules.n; i++) {
 		struct rego_errors known;
@@ -55,7 +56,12 @@ find_new_error(const struct examination *x, const struct rule *rule)
 	}
 	if (errors.list.n == 0 || error->loc.file == NULL)
 		return NULL;
-	return arena_printf(x->arena, "%s:%u: %.*s", error->loc.file, error->loc.row,
+	if ((int)origin.level >= x->search->first_hidden_level)
+		return arena_printf(x->arena, "%s: a built-in function fails",
+		    rule_origin_text(x->arena, &origin));
+	origin.file = error->loc.file;
+	origin.line = error->loc.row;
+	return arena_printf(x->arena, "%s: %.*s", rule_origin_text(x->arena, &origin),
 	    (int)strcspn(error->text, "\n"), error->text);
 }
 
@@ -66,7 +72,7 @@ still_matches(const struct rule_match *match, const struct rule_results *after)
 		const struct rule_match *other = &after->matches.items[i];
 
 		if (other->kind == match->kind && strcmp(other->reason, match->reason) == 0 &&
-		    strcmp(other->origin.package, match->origin.package) == 0)
+		    rule_origin_same_package(&other->origin, &match->origin))
 			return true;
 	}
 	return false;
@@ -84,8 +90,8 @@ find_ended_limit(const struct rule_comparison *object, const struct rule *rule)
 	for (size_t i = 0; i < before->matches.n; i++) {
 		const struct rule_match *match = &before->matches.items[i];
 
-		if (match->kind == rule->kind &&
-		    (strcmp(match->origin.package, rule->origin.package) == 0 ||
+		if (match->kind == rule->kind && match->origin.level == rule->origin.level &&
+		    (rule_origin_same_package(&match->origin, &rule->origin) ||
 			str_eq_c(rule->reason, match->reason)) &&
 		    !still_matches(match, &object->sides[AFTER].results))
 			return match;

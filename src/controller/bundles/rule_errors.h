@@ -17,6 +17,9 @@ struct rule_error_search { /* It serves all objects of a dry run. */
 	uint64_t fuel; /* After these steps, only the limits that end are examined. */
 	uint64_t fuel_used;
 	bool is_incomplete;
+	/* From this enum scope_level outward, the message of an error is left out. It could quote a
+	 * document or a value that the caller may not read. */
+	int first_hidden_level;
 };
 
 /* Returns an error that a rule has for the object only after the change, and prefers one that ends

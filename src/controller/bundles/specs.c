@@ -5,8 +5,8 @@
  *    to the rest of its group. This check asks the state machine for the count, so it covers every
  *    field and override that can set one.
  * 2. The dry run of bundles and documents, for the edited object only.
- * 3. The rules of the region (rule_conflicts.h). Only an author of the whole region can approve a
- *    conflict with them. */
+ * 3. The rules of the region and of "*" (rule_conflicts.h). Approving a conflict takes the role for
+ *    the scope of the rule. The namespace's own rules do not bind its specs. */
 #include <inttypes.h>
 
 #include "api/row/call_settings.h"
@@ -30,9 +30,10 @@ struct edit {
 	uint64_t desired;
 	const char *schedule_harm; /* The result of find_schedule_harm(). */
 	bool needs_dry_run;
-	bool is_approved; /* Only the rules of the region can still hold it. */
+	bool is_approved; /* Only the rules of an outer scope can still hold it. */
 	bool only_checks; /* Nothing is proposed. */
 	struct size_change size; /* Its key is empty if the rules need no check. */
+	struct scope binding; /* The innermost scope whose rules can hold it. */
 	struct dry_run_result conflict;
 	struct dry_run_options options;
 	struct dry_run_result result;
@@ -328,15 +329,29 @@ set_baseline_of_new(struct edit *edit)
 static bool
 prepare_dry_run(struct edit *edit, struct state_view *view)
 {
-	struct str region = state_path_scope(edit->request->routing.key).region;
+	const struct scope scope = scope_parse(edit->request->routing.key);
 
 	if (!value_defined(edit->row))
 		return set_baseline_of_new(edit);
 	return set_baseline(edit) &&
-	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena);
+	    !dry_run_is_needless(view, scope, &edit->change, edit->request->arena);
 }
 
-/* The rules of the region */
+/* The rules of outer scopes */
+
+/* Sets edit->binding. Returns false if no rule can hold the edit. With `uses_role`, the caller
+ * overrules the rules of the scopes that its role covers. */
+static bool
+find_binding_rules(struct edit *edit, struct state_view *view, bool uses_role)
+{
+	const struct request *request = edit->request;
+	const enum scope_level exempt = uses_role ? rbac_outermost_level(request) : LEVEL_NAMESPACE;
+
+	if (exempt == LEVEL_GLOBAL)
+		return false;
+	edit->binding = scope_outer(scope_parse(request->routing.key), exempt + 1);
+	return scope_is_under_bundle(view, edit->binding, request->arena);
+}
 
 /* Returns the size that a hold keeps, or UINT64_MAX. A target that is deleted and created again
  * still has the size of its last decision. */
@@ -365,9 +380,8 @@ prepare_rule_check(struct edit *edit, struct state_view *view)
 	struct request *request = edit->request;
 
 	if (edit->change.kind != ROW_TARGET ||
-	    (edit->is_approved && !rbac_is_namespaced(request)) ||
 	    value_eq(edit->change.spec, wire_get(edit->row, "spec")) ||
-	    !region_has_bundle(view, state_path_scope(request->routing.key).region, request->arena))
+	    !find_binding_rules(edit, view, edit->is_approved))
 		return false;
 	edit->size = (struct size_change){ .key = request->routing.key,
 		.row = edit->row,
@@ -382,6 +396,7 @@ check_rules(void *data)
 	struct edit *edit = data;
 	struct dry_run_options options = edit->options;
 
+	options.scope = edit->binding;
 	options.spec = NULL;
 	options.size = &edit->size;
 	edit->conflict = dry_run(&options, edit->request->arena);
@@ -392,28 +407,30 @@ static void
 refuse_conflict(struct edit *edit)
 {
 	struct request *request = edit->request;
-	const struct str key = request->routing.key, region = edit->options.region;
+	const struct str key = request->routing.key;
+	const enum scope_level level = edit->conflict.conflict_level;
+	const char *owner = level == LEVEL_GLOBAL ?
+	    "all regions" :
+	    arena_printf(request->arena, "all of region " STR_FMT,
+		STR_ARG(edit->options.scope.region));
 	const struct str reason = edit->conflict.reason, other = edit->result.reason;
 	bool is_managed = value_defined(wire_get(edit->args, "managed_by"));
 	struct diag diag = { 0 };
 
 	if (edit->conflict.verdict == ROW_VERDICT_INCONCLUSIVE) {
-		request_fail(request, ERR_BUSY,
-		    "cannot check the rules of region " STR_FMT ": " STR_FMT, STR_ARG(region),
-		    STR_ARG(reason));
+		request_fail(request, ERR_BUSY, "cannot check the rules of %s: " STR_FMT,
+		    scope_describe(request->arena, edit->binding), STR_ARG(reason));
 	} else if (edit->command == STATE_OVERRIDE_TARGET) {
 		IGNORE_RESULT(err_set(&diag, ERR_DENIED,
-		    "this requires the role operator in all of region " STR_FMT
-		    ", because " STR_FMT,
-		    STR_ARG(region), STR_ARG(reason)));
+		    "this requires the role operator in %s, because " STR_FMT, owner,
+		    STR_ARG(reason)));
 		request_fail_diag(request, &diag);
-	} else if (rbac_is_namespaced(request)) {
+	} else if (rbac_outermost_level(request) < level) {
 		request_fail_text(request, ERR_HELD,
 		    arena_printf(request->arena,
-			"the change is held until an author of all of region " STR_FMT
-			" runs `regent target put " STR_FMT " FILE%s --approve REASON`: " STR_FMT,
-			STR_ARG(region), STR_ARG(key), is_managed ? " --force" : "",
-			STR_ARG(reason)));
+			"the change is held until an author of %s runs `regent target put " STR_FMT
+			" FILE%s --approve REASON`: " STR_FMT,
+			owner, STR_ARG(key), is_managed ? " --force" : "", STR_ARG(reason)));
 	} else {
 		edit->result.reason = str_from_c(arena_printf(request->arena,
 		    STR_FMT ": " STR_FMT "%s" STR_FMT, STR_ARG(key), STR_ARG(reason),
@@ -486,7 +503,7 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 	    STR_ARG(scope.space));
 
 	edit->options = (struct dry_run_options){ .service = service,
-		.region = scope.region,
+		.scope = scope_parse(request->routing.key),
 		.spec = &edit->change,
 		.request = request };
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
@@ -567,7 +584,7 @@ override_size(const struct edit *edit)
 }
 
 /* An override must not wait behind dry runs, so the rare check of its group runs on the event loop.
- * Only an operator of a single namespace waits for the region's ceilings. */
+ * An operator waits only for the ceilings of the scopes that its role does not cover. */
 void
 override_admit(struct bundle_service *service, struct request *request, struct value args)
 {
@@ -586,9 +603,8 @@ override_admit(struct bundle_service *service, struct request *request, struct v
 	edit->size = (struct size_change){
 		.key = key, .row = edit->row, .override = override_size(edit)
 	};
-	checks_ceilings = rbac_is_namespaced(request) && edit->target.known &&
-	    edit->size.override != 0 &&
-	    region_has_bundle(view, state_path_scope(key).region, arena) &&
+	checks_ceilings = edit->target.known && edit->size.override != 0 &&
+	    find_binding_rules(edit, view, true) &&
 	    !state_is_duplicate(view, request->client, request->seq);
 	state_view_close(view);
 	if (!is_approved)

@@ -33,11 +33,11 @@ run_data_source_set(struct request *request)
 }
 
 const struct rpc_command data_commands[] = {
-	{ "data source set", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_source_set,
+	{ "data source set", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_data_source_set,
 	    create_args_specs },
 	{ "data list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_data_list, list_args_specs },
-	{ "data rollback", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER, run_data_rollback, NULL },
-	{ "data approve", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_approve, NULL },
-	{ "data reject", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_reject, NULL },
+	{ "data rollback", ROW_OPERATOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_data_rollback, NULL },
+	{ "data approve", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_data_approve, NULL },
+	{ "data reject", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_data_reject, NULL },
 	{ NULL },
 };

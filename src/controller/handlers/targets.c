@@ -61,13 +61,14 @@ note_ineffective_periods(struct request *request)
 
 /* Metrics without a goal. Such a metric is valid as input for a policy, but the built-in one
  * never scales on it. Policies may compute the names that they read, so a metric counts as read
- * if its name occurs in the region's bundle, or in the target's labels or settings. */
+ * if its name occurs in one of the target's bundles, or in the target's labels or settings. */
 
 struct goal_check {
 	struct request *request;
 	void (*next)(struct request *request);
 	struct row_target_spec spec;
-	struct row_active active;
+	struct catalog catalog; /* has the bundles of the target */
+	bool has_hidden_bundle; /* The caller may not read one of them. */
 	VEC(struct str) unread; /* names of the custom metrics without a goal */
 };
 
@@ -93,27 +94,44 @@ remove_named_in_value(struct goal_check *check, struct value value)
 	buf_fini(&json);
 }
 
-/* Runs on a worker, because a bundle can be large. */
 static void
-search_bundle(void *data)
+search_bundle(struct goal_check *check, struct str sha256)
 {
-	struct goal_check *check = data;
 	struct arena *arena = arena_new();
 	struct state_view *view;
 	struct bundle bundle;
 
 	if (replica_open_view(check->request->replica, &view, NULL) == OK &&
-	    stored_bundle_read(view, VIEW_CLOSE, check->active.sha256, arena, &bundle, NULL) ==
-		OK) {
+	    stored_bundle_read(view, VIEW_CLOSE, sha256, arena, &bundle, NULL) == OK) {
 		for (size_t i = 0; i < bundle.n_policies; i++)
 			remove_named(check, bundle.sources[i].text);
 		remove_named_in_value(check, bundle.data);
-		remove_named_in_value(check, check->spec.labels);
-		remove_named_in_value(check, check->spec.settings);
 	} else {
 		check->unread.n = 0;
 	}
 	arena_free(arena);
+}
+
+static bool
+is_readable(const struct request *request, struct scope scope)
+{
+	return state_access_role(request->access, scope.region, scope.namespace) != STATE_NO_ROLE;
+}
+
+/* Runs on a worker, because a bundle can be large. A search of an outer bundle would reveal its
+ * text to a caller without a role there. */
+static void
+search_bundles(void *data)
+{
+	struct goal_check *check = data;
+
+	for (size_t i = 0; i < check->catalog.bundles.n; i++)
+		if (is_readable(check->request, check->catalog.bundles.items[i].scope))
+			search_bundle(check, check->catalog.bundles.items[i].sha256);
+		else
+			check->has_hidden_bundle = true;
+	remove_named_in_value(check, check->spec.labels);
+	remove_named_in_value(check, check->spec.settings);
 }
 
 static void
@@ -121,11 +139,17 @@ note_unread(void *data)
 {
 	struct goal_check *check = data;
 
-	for (size_t i = 0; i < check->unread.n; i++)
+	if (check->has_hidden_bundle && check->unread.n != 0 &&
+	    !value_defined(scaling_spec_tracked(check->request->arena, &check->spec)))
+		request_add_note(check->request,
+		    "no metric has a goal, such as per_replica, so the target scales on them only if "
+		    "the policy of an outer scope reads them");
+	for (size_t i = 0; !check->has_hidden_bundle && i < check->unread.n; i++)
 		request_add_note(check->request,
 		    "metric " STR_FMT " has no goal and the %s policy does not name it, so the "
 		    "target does not scale on it: add a goal, such as per_replica",
-		    STR_ARG(check->unread.items[i]), check->active.known ? "active" : "built-in");
+		    STR_ARG(check->unread.items[i]),
+		    check->catalog.bundles.n != 0 ? "active" : "built-in");
 	check->next(check->request);
 }
 
@@ -134,8 +158,6 @@ static void
 check_goals(struct request *request, void (*next)(struct request *request))
 {
 	struct goal_check *check = arena_alloc(request->arena, sizeof(*check));
-	struct str region = state_path_scope(request->routing.key).region;
-	struct value active = VALUE_UNDEF;
 	struct metric_entry entry;
 	struct state_view *view;
 
@@ -151,22 +173,15 @@ check_goals(struct request *request, void (*next)(struct request *request))
 		view = request_view(request);
 		if (view == NULL)
 			return;
-		IGNORE_RESULT(state_active(view, region, request->arena, &active, NULL));
+		IGNORE_RESULT(state_catalog(view, scope_parse(request->routing.key), request->arena,
+		    &check->catalog, NULL));
 		state_view_close(view);
 	}
-	row_active_read(active, &check->active);
-	if (!check->active.known) {
+	if (check->catalog.bundles.n == 0)
 		note_unread(check);
-	} else if (state_access_can_read(request->access, region)) {
+	else
 		request_submit_read(request, get_handlers(request)->rt->background_pool,
-		    search_bundle, note_unread, check);
-	} else { /* A search would reveal the bundle's text to the author of one namespace. */
-		if (!value_defined(scaling_spec_tracked(request->arena, &check->spec)))
-			request_add_note(request,
-			    "no metric has a goal, such as per_replica, so the target scales on "
-			    "them only if the region's policy reads them");
-		next(request);
-	}
+		    search_bundles, note_unread, check);
 }
 
 /* Commands */

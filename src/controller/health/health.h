@@ -16,6 +16,7 @@
 #include "controller/windows/promql_queries.h"
 
 struct health;
+struct test_monitor;
 
 /* The times for which a problem that often ends by itself must last, until it needs a person. */
 enum {
@@ -67,6 +68,7 @@ struct health_sources {
 	struct prometheus *prometheus;
 	const struct agent_registry *registry;
 	const struct lease_service *leases;
+	const struct test_monitor *test_monitor; /* may be NULL */
 	struct status_cache *status_cache;
 };
 

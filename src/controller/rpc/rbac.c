@@ -403,6 +403,18 @@ rbac_is_namespaced(const struct request *request)
 	    state_access_role(request->access, region, STR("")) < (int)request->command->role;
 }
 
+enum scope_level
+rbac_outermost_level(const struct request *request)
+{
+	if (request->access == NULL)
+		return LEVEL_GLOBAL;
+	if (rbac_is_namespaced(request))
+		return LEVEL_NAMESPACE;
+	return state_access_role(request->access, STR("*"), STR("")) < (int)request->command->role ?
+	    LEVEL_REGION :
+	    LEVEL_GLOBAL;
+}
+
 /* Applications may omit the namespace of a name. Only an author of the whole region
  * may make that ambiguous, because it cuts off another team's metrics and checks. */
 static enum err

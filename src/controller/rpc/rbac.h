@@ -60,6 +60,9 @@ bool rbac_may_create_region(const struct request *request, struct str region);
 /* Returns true if only a role in one namespace, or a custom resource, allows the request. */
 bool rbac_is_namespaced(const struct request *request);
 
+/* Returns the outermost level at which the caller has the role that allows the request. */
+enum scope_level rbac_outermost_level(const struct request *request);
+
 /* Checks that putting `spec` at the request's key neither reads nor disturbs an
  * object that is outside the caller's roles. Returns ERR_DENIED if it does. Adds
  * `yield_name` to the arguments unless the caller is an author of the whole region. */

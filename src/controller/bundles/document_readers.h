@@ -1,0 +1,31 @@
+/* Finds the bundles that read a document, from the text of their policies.
+ *
+ *   data.external.sale.percent               names the document `sale`
+ *   object.get(data.external, "sale", {})    names it
+ *   data.external[input.name]                may read it
+ *   data.external.limits                     does not read it
+ *
+ * The text needs no compilation, so a costly bundle cannot delay the document of another scope. */
+#pragma once
+
+#include "api/catalog.h"
+#include "controller/replica/replica.h"
+#include "opa/bundle/bundle.h"
+
+enum document_use { DOCUMENT_UNREAD, DOCUMENT_MAY_BE_READ, DOCUMENT_NAMED };
+
+/* Returns how the policies of `bundle`, without its tests, use the document at `path`. */
+enum document_use document_use_in(const struct bundle *bundle, struct str path);
+
+struct document_readers { /* Those of other scopes than the document's own. */
+	/* The inner scopes that can see the document, and whose bundle or rollout may read it. */
+	VEC(struct scope) inner;
+	/* Advice if a bundle names the path but cannot see the document, or NULL. It tells the
+	 * author of the document nothing else about an outer bundle. */
+	const char *warning;
+};
+
+/* Finds the readers of `document`, in `arena`. Blocks; call on a worker without an open view. */
+MUST_CHECK enum err document_readers_find(const struct replica *replica,
+    const struct catalog_document *document, struct arena *arena, struct document_readers *ret,
+    struct diag *diag);
