@@ -38,6 +38,10 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/dry_run_policies.h \
 	src/controller/bundles/dry_run.h \
 	src/controller/bundles/internal.h \
+	src/controller/bundles/namespace_bundle.c \
+	src/controller/bundles/namespace_bundle.h \
+	src/controller/bundles/outer_layers.c \
+	src/controller/bundles/outer_layers.h \
 	src/controller/bundles/poller.c \
 	src/controller/bundles/poller.h \
 	src/controller/bundles/push.c \

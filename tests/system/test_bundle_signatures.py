@@ -77,20 +77,14 @@ def build(fleet, key=None, *flags, rollout=None):
     return f"{folder}.tar.gz"
 
 
-def test_default_bundle_must_satisfy_regions_that_use_it(fleet):
-    default, region = Region(fleet, "*"), Region(fleet, "inherits")
-    unsigned, signed = build(fleet), build(fleet, "old")
-    default.push(unsigned)
+def test_keys_of_a_region_do_not_bind_the_bundle_of_all_regions(fleet):
+    company, region = Region(fleet, "*"), Region(fleet, "inherits")
     region.trust("old")
-    default.refuses("region inherits", "bundle", "push", unsigned)
-    default.refuses("another region", "bundle", "push", build(fleet, "old", "--region", "eu"))
-    default.push(signed)
-    default.refuses("region inherits", "bundle", "rollback")
-    region.push(signed)
-    default.ok("bundle", "rollback")
-    region.refuses("default bundle", "bundle", "delete")
-    region.refuses("default bundle", "bundle", "rollback")
-    default.ok("bundle", "delete")
+    company.push(build(fleet))
+    region.refuses("not signed", "bundle", "push", build(fleet), "--create-region")
+    region.push(build(fleet, "old"))
+    region.ok("bundle", "rollback")
+    company.ok("bundle", "delete")
 
 
 def test_rollback_needs_a_version_that_was_active(fleet):
@@ -142,7 +136,7 @@ def test_region_and_expiry_are_enforced(fleet):
     region.trust("old")
     region.push(build(fleet, "old", "--region", "eu,bound", "--expires", "1d"))
     foreign = build(fleet, "old", "--region", "eu")
-    region.refuses("another region", "bundle", "push", foreign)
+    region.refuses("another scope", "bundle", "push", foreign)
     region.refuses(
         "expired at 2020",
         "bundle",
@@ -164,7 +158,7 @@ def test_region_and_expiry_are_enforced(fleet):
             source.body = file.read()
         region.ok("bundle", "source", "set", f"http://127.0.0.1:{source.server.server_port}/b")
         wait_until(
-            lambda: "another region" in str(region.ok("bundle", "source", "list")),
+            lambda: "another scope" in str(region.ok("bundle", "source", "list")),
             30,
             "the polled bundle is refused",
         )

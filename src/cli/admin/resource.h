@@ -24,6 +24,7 @@ struct resource_options {
 	int64_t every_ns; /* polling interval of a bundle source */
 	bool verbose;
 	struct signing_options signing; /* for bundle push and signing keys */
+	struct option_list exempt; /* namespaces that a signing key does not bind */
 	struct confirm_options confirm;
 };
 

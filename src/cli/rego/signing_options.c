@@ -78,20 +78,26 @@ read_claims(struct arena *arena, const char *path, struct value *ret, struct dia
 	return e;
 }
 
-/* Adds the claims of --region and --expires, which OPA ignores. */
+/* Adds the claims of --region, --namespace and --expires, which OPA ignores. */
 static MUST_CHECK enum err
 add_restrictions(struct arena *arena, const struct signing_options *options, struct value *claims,
     struct diag *diag)
 {
 	struct value *regions = arena_array(arena, options->regions.n, sizeof(*regions));
+	const char *namespace = options->namespace;
 	int64_t ns, from_s = 0;
 
 	if (options->regions.given && options->regions.n == 0)
 		return err_set(diag, ERR_INVAL, "--region must not be empty");
+	if (namespace != NULL && (namespace[0] == '\0' || options->regions.n == 0))
+		return err_set(diag, ERR_INVAL, "--namespace needs a name, and --region");
 	for (size_t i = 0; i < options->regions.n; i++) {
-		regions[i] = value_string_c(options->regions.items[i]);
-		if (state_name_check(value_str(regions[i]), "region", true, diag) != OK)
+		const struct scope scope = { str_from_c(options->regions.items[i]),
+			str_from_c(namespace == NULL ? "" : namespace) };
+
+		if (state_scope_check(scope, diag) != OK)
 			return ERR_INVAL;
+		regions[i] = value_string_c(scope_text(arena, scope));
 	}
 	if (options->regions.n != 0)
 		*claims = value_object_with(arena, *claims, value_string_c("region"),
@@ -119,7 +125,8 @@ signing_signer(struct arena *arena, const struct signing_options *options,
 
 	*ret = NULL;
 	if (options->signing_key == NULL &&
-	    (options->claims != NULL || options->regions.given || options->expires != NULL))
+	    (options->claims != NULL || options->regions.given || options->namespace != NULL ||
+		options->expires != NULL))
 		return err_set(diag, ERR_REFUSED, SIGNING_KEY_MISSING);
 	if (options->signing_key == NULL)
 		return OK;

@@ -13,7 +13,7 @@ struct signing_options {
 	/* Signing. */
 	const char *signing_key, *claims;
 	struct option_list regions;
-	const char *expires;
+	const char *namespace, *expires;
 };
 
 /* clang-format off */
@@ -42,7 +42,9 @@ struct signing_options {
 	{ "claims-file", 0, OPTION_TEXT, offsetof(type, field.claims), \
 	    "FILE", "Add the claims in this JSON file to the signature", NULL }, \
 	{ "region", 0, OPTION_COMMA_LIST, offsetof(type, field.regions), "NAME", \
-	    "Let controllers accept the signature only in these regions", NULL }, \
+	    "Let controllers accept the signature only for these regions", NULL }, \
+	{ "namespace", 0, OPTION_TEXT, offsetof(type, field.namespace), "NAME", \
+	    "Let controllers accept it only for this namespace of those regions", NULL }, \
 	{ "expires", 0, OPTION_TEXT, offsetof(type, field.expires), "TIME", \
 	    "Let controllers accept the signature for this long, such as 90d, or " \
 	    "until this RFC 3339 time", NULL }, \

@@ -418,9 +418,8 @@ document_submit(struct bundle_service *service, const struct document *document,
 		d->undecided = arena_strdup(arena, document->undecided);
 	document_args_read(d->request == NULL ? VALUE_UNDEF : d->request->args, &submission->args);
 	IGNORE_RESULT(prometheus_latest(service->prometheus, arena, &submission->queried));
-	if (net_pool_submit_for(service->rt->background_pool,
-		str_from_c(scope_text(arena, SCOPE_OF(*d))), validate_job, on_validated,
-		submission) == OK)
+	if (bundle_service_submit(service, SCOPE_OF(*d), validate_job, on_validated, submission) ==
+	    OK)
 		return OK;
 	validation_fini(&submission->validation);
 	arena_free(arena);

@@ -9,9 +9,16 @@ struct bundle_service {
 	struct rpc *rpc;
 	struct windows *windows;
 	struct prometheus *prometheus;
+	struct net_pool *namespace_pool;
 };
 
 extern const struct rpc_command push_commands[], document_commands[];
+
+/* Queues a slow job of `scope`, such as a validation. The jobs of a scope run one at a time, and
+ * scopes take turns. Namespaces have workers of their own, so no number of them delays a region or
+ * "*". Returns ERR_BUSY if the scope has filled its share of the queue. */
+MUST_CHECK enum err bundle_service_submit(struct bundle_service *service, struct scope scope,
+    net_fn *run, net_fn *done, void *data);
 
 /* Validates and commits the archive in request->body, and responds.
  * `source` is the polled source that it came from, or NULL. */

@@ -7,12 +7,16 @@
  *
  * Validating a bundle is slow, so an unchanged one is not validated again: the
  * row identifies the last accepted bundle, and this member caches the last
- * rejection. */
+ * rejection.
+ *
+ * Each scope submits one download at a time. Namespaces share a number of downloads of their own,
+ * so their hanging servers never delay a region or "*". */
 #include "controller/bundles/poller.h"
 
 #include "base/backoff.h"
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
+#include "base/str_split.h"
 #include "opa/bundle/folder.h"
 #include "storage/state/data_history.h"
 #include "controller/config/user_url.h"
@@ -24,6 +28,8 @@ enum {
 	PULL_POLL_MS = 1000,
 	PULL_TIMEOUT_MS = 10000, /* of one document download */
 	REGION_DOWNLOADS_MIN = 2, /* allowed even above LIMIT_DOWNLOADS */
+	NAMESPACE_DOWNLOADS_MAX = 2, /* of one namespace */
+	ALL_NAMESPACES_DOWNLOADS_MAX = 2 * LIMIT_DOWNLOADS,
 	PULL_TEXT_MAX = 400, /* bytes of an error message that are stored */
 	PULL_BUNDLE_TIMEOUT_MS = 60000,
 	PULL_PUSH_TIMEOUT_MS = 600000, /* includes the wait in the validation queue */
@@ -38,7 +44,7 @@ struct source_kind {
 	enum state_table table;
 	enum state_command_kind note;
 	enum metric_id pulls, pulled_at;
-	size_t reply_max;
+	size_t reply_max, namespace_reply_max;
 	unsigned timeout_ms;
 	int64_t backoff_max_ns; /* maximum backoff; 0 disables it */
 	void (*put)(struct source *source, const struct row_document *row);
@@ -52,17 +58,26 @@ struct verdict {
 	int64_t until_ns; /* wall clock */
 };
 
-/* One source, keyed by "region/path" for a document or by region for a bundle. */
+/* What the sources of one scope are doing. It exists while the scope has a source. */
+struct scope_load {
+	char *name;
+	unsigned n_sources, n_busy;
+	bool submitting; /* One source at a time submits, so that pushes need not wait long. */
+};
+
 struct source {
 	struct source_poller *poller;
 	const struct source_kind *kind;
+	/* "SCOPE:PATH", where a bundle has no path. Unlike the label, it is unique across kinds. */
 	char *key;
-	struct str region; /* the start of `key` */
+	struct scope scope; /* the start of `key` */
+	struct str path; /* its end */
+	char *label; /* for metrics and the log, such as "eu", "eu/limits" or "eu/shop:sale" */
+	struct scope_load *load;
 	uint64_t revision; /* of the source in its row */
 	int64_t next_ns; /* next download; wall clock */
 	unsigned n_failed; /* consecutive failed downloads */
 	bool busy; /* downloading or submitting */
-	bool submitting; /* one per region at a time, so that pushes need not wait long */
 	bool fetched; /* `body` waits to be submitted */
 	struct buf body, etag;
 	struct verdict verdict; /* only for bundles */
@@ -76,7 +91,8 @@ struct source_poller {
 	struct bundle_service *service;
 	struct net_timer *timer;
 	struct map sources; /* key -> struct source */
-	unsigned n_busy;
+	struct map loads; /* scope -> struct scope_load */
+	unsigned n_busy, n_busy_namespaces; /* The first counts only regions and "*". */
 };
 
 /* Returns the polling interval, clamped because a restored backup may hold any
@@ -89,26 +105,35 @@ every_ns(const struct source *source)
 	return MAX((int64_t)MIN(source->row.every_ns, max), NS_PER_S);
 }
 
-struct region_load {
-	unsigned n_busy, n_submitting;
-};
-
-/* Counts the active sources in the region of `source`. */
-static struct region_load
-region_load(const struct source *source)
+static bool
+is_of_namespace(const struct source *source)
 {
-	struct region_load load = { 0 };
-	struct map_entry *entry;
+	return scope_level(source->scope) == LEVEL_NAMESPACE;
+}
 
-	for (size_t i = 0; (entry = map_next(&source->poller->sources, &i)) != NULL;) {
-		const struct source *other = entry->data;
+static void
+set_busy(struct source *source, bool busy)
+{
+	unsigned *total = is_of_namespace(source) ? &source->poller->n_busy_namespaces :
+						    &source->poller->n_busy;
 
-		if (other->busy && str_eq(other->region, source->region)) {
-			load.n_busy++;
-			load.n_submitting += other->submitting;
-		}
-	}
-	return load;
+	source->busy = busy;
+	*total = busy ? *total + 1 : *total - 1;
+	source->load->n_busy = busy ? source->load->n_busy + 1 : source->load->n_busy - 1;
+}
+
+/* Returns true if the limits allow another download of the source's scope. */
+static bool
+may_download(const struct source *source)
+{
+	bool has_room = is_of_namespace(source) ?
+	    source->poller->n_busy_namespaces < ALL_NAMESPACES_DOWNLOADS_MAX :
+	    source->poller->n_busy < LIMIT_DOWNLOADS || source->load->n_busy < REGION_DOWNLOADS_MIN;
+
+	if (!has_room)
+		limit_reached(LIMIT_ID_DOWNLOADS);
+	return has_room &&
+	    (!is_of_namespace(source) || source->load->n_busy < NAMESPACE_DOWNLOADS_MAX);
 }
 
 /* Outcomes */
@@ -123,7 +148,8 @@ read_row(const struct source *source, struct arena *arena, struct row_document *
 
 	if (e != OK)
 		return false;
-	e = state_get(view, source->kind->table, str_from_c(source->key), arena, &row, NULL);
+	e = state_get_in_scope(view, source->kind->table, source->scope, source->path, arena, &row,
+	    NULL);
 	state_view_close(view);
 	row_document_read(row, ret);
 	return e == OK && ret->source.revision == source->revision;
@@ -157,15 +183,16 @@ record_status(const struct source *source, const char *error)
 	/* Bundles use the same arguments, without a path. */
 	command.args = wire_object(arena,
 	    ARGS_FIELDS(record_data_error, .region = value_string(row.region),
-		.path = row_text(row.path), .source_revision = wire_u64(arena, source->revision),
+		.namespace = row_text(row.namespace), .path = row_text(row.path),
+		.source_revision = wire_u64(arena, source->revision),
 		.error = error == NULL ? VALUE_UNDEF : value_string_c(line)));
 	if (error != NULL)
 		log_warn("cannot update from source: kind=%s key=%s error=%s", source->kind->name,
-		    source->key, line);
+		    source->label, line);
 	if (replica_submit(source->poller->replica, &command, on_status_recorded, NULL, &diag) !=
 	    OK)
 		log_info("cannot record source status: kind=%s key=%s error=%s", source->kind->name,
-		    source->key, diag.text);
+		    source->label, diag.text);
 out:
 	arena_free(arena);
 }
@@ -173,13 +200,12 @@ out:
 static void
 finish(struct source *source, const char *error)
 {
-	source->busy = false;
-	source->poller->n_busy--;
-	metric_add(source->poller->rt->metrics, source->kind->pulls, source->key,
+	set_busy(source, false);
+	metric_add(source->poller->rt->metrics, source->kind->pulls, source->label,
 	    error == NULL ? "ok" : "failed", 1);
 	if (error == NULL)
-		metric_set(source->poller->rt->metrics, source->kind->pulled_at, source->key, NULL,
-		    (double)clock_wall_ns() / (double)NS_PER_S);
+		metric_set(source->poller->rt->metrics, source->kind->pulled_at, source->label,
+		    NULL, (double)clock_wall_ns() / (double)NS_PER_S);
 	if (cluster_is_leader(replica_cluster(source->poller->replica)) &&
 	    !source->poller->rt->stopping)
 		record_status(source, error);
@@ -209,7 +235,7 @@ on_submitted(enum err code, const char *text, struct value result, uint64_t revi
 
 	UNUSED(result);
 	UNUSED(revision);
-	source->submitting = false;
+	source->load->submitting = false;
 	finish(source, code == OK ? NULL : text);
 	submit_next(poller);
 }
@@ -320,7 +346,7 @@ submit_bundle(struct source *source, const struct row_document *row)
 	buf_clear(&verdict->etag);
 	buf_add_str(&verdict->etag, buf_str(&source->etag));
 	if (same || str_eq_c(row->sha256, sha256)) {
-		source->submitting = false;
+		source->load->submitting = false;
 		finish_unchanged(source);
 		return;
 	}
@@ -334,6 +360,7 @@ submit_bundle(struct source *source, const struct row_document *row)
 	request->forwarding.deadline_ns = clock_mono_ns() + PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
 	request->args = value_copy(request->arena,
 	    OBJECT(request->arena, { "region", value_string(row->region) },
+		{ "namespace", row_text(row->namespace) },
 		/* The region's name was checked when the source was set. */
 		{ "create_region", value_bool(true) }, { "from", value_string(row->source.url) }));
 	request_routing_read(request->args, &request->routing);
@@ -350,7 +377,7 @@ submit(struct source *source)
 
 	source->fetched = false;
 	if (read_row(source, arena, &row)) {
-		source->submitting = true;
+		source->load->submitting = true;
 		source->kind->put(source, &row);
 	} else {
 		finish(source, NULL); /* the source was deleted or replaced */
@@ -368,7 +395,7 @@ submit_next(struct source_poller *poller)
 	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
 		struct source *source = entry->data;
 
-		if (source->fetched && region_load(source).n_submitting == 0)
+		if (source->fetched && !source->load->submitting)
 			submit(source);
 	}
 }
@@ -429,7 +456,7 @@ extraction_start(struct source *source, struct str folder)
 
 	job->source = source;
 	job->folder = mem_memdup0(folder.p, folder.len);
-	if (net_pool_submit_for(source->poller->rt->background_pool, source->region, extraction_run,
+	if (bundle_service_submit(source->poller->service, source->scope, extraction_run,
 		extraction_done, job) != OK) {
 		job->e = err_set(&job->diag, ERR_BUSY, "the validation queue is full");
 		extraction_done(job);
@@ -477,6 +504,15 @@ on_response(void *owner, const struct http_reply *reply)
 
 /* Scheduling */
 
+/* The archive of a whole repository may be larger than the bundle in one of its folders. */
+static size_t
+reply_max(const struct source *source)
+{
+	return is_of_namespace(source) && source->row.folder.len == 0 ?
+	    source->kind->namespace_reply_max :
+	    source->kind->reply_max;
+}
+
 static void
 start_download(struct source *source, int64_t now_ns)
 {
@@ -484,11 +520,12 @@ start_download(struct source *source, int64_t now_ns)
 	struct source_poller *poller = source->poller;
 	int64_t every = every_ns(source);
 	struct arena *arena = arena_new();
-	const struct user_url url = { USER_URL_SOURCE, row->url, source->region, row->regional };
+	const struct user_url url = { USER_URL_SOURCE, row->url, source->scope.region,
+		row->regional };
 	const char *headers[2] = { NULL };
 	struct http_call_options request = {
 		.headers = headers,
-		.reply_max = source->kind->reply_max,
+		.reply_max = reply_max(source),
 		.timeout_ms = source->kind->timeout_ms,
 		.fn = on_response,
 		.follow_redirects = true,
@@ -496,8 +533,7 @@ start_download(struct source *source, int64_t now_ns)
 	};
 	struct diag diag = { 0 };
 
-	source->busy = true;
-	poller->n_busy++;
+	set_busy(source, true);
 	/* Align to multiples of the interval, so that a new leader keeps the
 	 * schedule. */
 	source->next_ns = now_ns - now_ns % every + every;
@@ -510,26 +546,65 @@ start_download(struct source *source, int64_t now_ns)
 	arena_free(arena);
 }
 
+static struct scope_load *
+load_acquire(struct source_poller *poller, struct str scope)
+{
+	struct scope_load *load = map_get(&poller->loads, scope);
+
+	if (load == NULL) {
+		load = mem_zalloc(sizeof(*load));
+		load->name = mem_memdup0(scope.p, scope.len);
+		IGNORE_RESULT(map_put(&poller->loads, str_from_c(load->name), load));
+	}
+	load->n_sources++;
+	return load;
+}
+
+static void
+load_release(struct source_poller *poller, struct scope_load *load)
+{
+	if (--load->n_sources != 0)
+		return;
+	IGNORE_RESULT(map_delete(&poller->loads, str_from_c(load->name)));
+	mem_free(load->name);
+	mem_free(load);
+}
+
+static struct source *
+source_new(struct source_poller *poller, const struct source_kind *kind, const char *key,
+    struct arena *arena)
+{
+	struct source *source = mem_zalloc(sizeof(*source));
+	const char *label;
+	struct str scope;
+
+	source->poller = poller;
+	source->kind = kind;
+	source->key = mem_memdup0(key, strlen(key));
+	source->path = str_from_c(source->key);
+	scope = str_take_until(&source->path, ":");
+	source->scope = scope_parse(scope);
+	source->load = load_acquire(poller, scope);
+	label = source->path.len == 0 ?
+	    source->load->name :
+	    arena_printf(arena, "%s%s" STR_FMT, source->load->name,
+		is_of_namespace(source) ? ":" : "/", STR_ARG(source->path));
+	source->label = mem_memdup0(label, strlen(label));
+	IGNORE_RESULT(map_put(&poller->sources, str_from_c(source->key), source));
+	return source;
+}
+
 static struct source *
 get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
-    const struct row_document *row)
+    const struct row_document *row, struct arena *arena)
 {
-	uint64_t revision = row->source.revision;
-	struct buf key = { 0 };
-	struct source *source;
-
-	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(row->region), row->path.len == 0 ? "" : "/",
+	const char *key = arena_printf(arena, SCOPE_FMT ":" STR_FMT, SCOPE_ARG(SCOPE_OF(*row)),
 	    STR_ARG(row->path));
-	source = map_get(&poller->sources, buf_str(&key));
-	if (source == NULL) {
-		source = mem_zalloc(sizeof(*source));
-		source->poller = poller;
-		source->kind = kind;
-		source->key = mem_memdup0(key.data, key.len);
-		source->region = str_from(source->key, row->region.len);
-		IGNORE_RESULT(map_put(&poller->sources, str_from(source->key, key.len), source));
-	}
-	buf_fini(&key);
+	struct source *source = map_get(&poller->sources, str_from_c(key));
+	uint64_t revision = row->source.revision;
+
+	if (source == NULL)
+		source = source_new(poller, kind, key, arena);
 	if (source->revision != revision && !source->busy) {
 		source->revision = revision;
 		source->next_ns = 0;
@@ -560,11 +635,8 @@ next_due(struct source_poller *poller, int64_t now_ns)
 		if (!source->present || source->busy || source->next_ns > now_ns ||
 		    (due != NULL && source->next_ns >= due->next_ns))
 			continue;
-		if (poller->n_busy < LIMIT_DOWNLOADS ||
-		    region_load(source).n_busy < REGION_DOWNLOADS_MIN)
+		if (may_download(source))
 			due = source;
-		else
-			limit_reached(LIMIT_ID_DOWNLOADS);
 	}
 	return due;
 }
@@ -583,9 +655,11 @@ remove_deleted(struct source_poller *poller)
 			continue;
 		}
 		IGNORE_RESULT(map_delete(&poller->sources, entry->key));
-		metric_remove_by_label(poller->rt->metrics, source->kind->pulls, source->key);
-		metric_remove_by_label(poller->rt->metrics, source->kind->pulled_at, source->key);
+		metric_remove_by_label(poller->rt->metrics, source->kind->pulls, source->label);
+		metric_remove_by_label(poller->rt->metrics, source->kind->pulled_at, source->label);
 		verdict_clear(&source->verdict);
+		load_release(poller, source->load);
+		mem_free(source->label);
 		mem_free(source->key);
 		mem_free(source);
 	}
@@ -593,10 +667,10 @@ remove_deleted(struct source_poller *poller)
 
 static const struct source_kind kinds[] = {
 	{ "document", STATE_TABLE_DATA, STATE_RECORD_DATA_ERROR, METRIC_PULLS, METRIC_PULLED_AT,
-	    STATE_DATA_MAX, PULL_TIMEOUT_MS, 0, submit_document },
+	    STATE_DATA_MAX, STATE_NAMESPACE_DATA_MAX, PULL_TIMEOUT_MS, 0, submit_document },
 	{ "bundle", STATE_TABLE_PULL, STATE_RECORD_BUNDLE_ERROR, METRIC_BUNDLE_PULLS,
-	    METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX, PULL_BUNDLE_TIMEOUT_MS,
-	    BACKOFF_MAX_S *NS_PER_S, submit_bundle },
+	    METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX, STATE_NAMESPACE_BUNDLE_MAX,
+	    PULL_BUNDLE_TIMEOUT_MS, BACKOFF_MAX_S *NS_PER_S, submit_bundle },
 };
 
 /* Synchronizes the sources with the state. */
@@ -614,7 +688,7 @@ read_sources(struct source_poller *poller, struct state_view *view, struct arena
 		for (uint32_t i = 0; i < rows.len; i++) {
 			row_document_read(rows.items[i], &row);
 			if (row.source.known)
-				get_or_add_source(poller, &kinds[k], &row)->row = row.source;
+				get_or_add_source(poller, &kinds[k], &row, arena)->row = row.source;
 		}
 	}
 	return OK;
@@ -712,6 +786,7 @@ source_list_failures(struct request *request, struct state_view *view, struct va
 		row_document_read(rows.items[i], &row);
 		if (row.error.known)
 			items[n++] = OBJECT(arena, { "region", value_string(row.region) },
+			    { "namespace", row_text(row.namespace) },
 			    { "url", value_string(row.source.url) },
 			    { "reason", value_string(row.error.text) });
 	}

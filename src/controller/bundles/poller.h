@@ -14,7 +14,7 @@ struct source_poller *source_poller_start(struct bundle_service *service);
 /* Stops starting new downloads. */
 void source_poller_stop(struct source_poller *poller);
 
-/* Lists the failing bundle sources that the caller may see, with region, URL
+/* Lists the failing bundle sources that the caller may see, with scope, URL
  * and reason, in the request's arena. */
 MUST_CHECK enum err source_list_failures(struct request *request, struct state_view *view,
     struct value *ret, struct diag *diag);

@@ -12,17 +12,21 @@
 
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
+#include "controller/bundles/namespace_bundle.h"
 #include "controller/bundles/signature.h"
 #include "controller/bundles/staging.h"
 #include "controller/bundles/validate.h"
 #include "controller/replica/admission.h"
 #include "controller/replica/blob_upload.h"
+#include "controller/replica/eval_inputs.h"
+#include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
 #include "opa/bundle/folder.h"
 
 struct push {
 	struct bundle_service *service;
 	struct request *request;
+	struct scope scope;
 	struct push_args args;
 	uint64_t source_revision; /* of the polled source, or 0 */
 	bool lacks_folder; /* the polled source states none */
@@ -82,25 +86,38 @@ push_scan_format(struct push *push, const struct bundle *bundle)
 	format_scan_rego(texts, bundle->n_sources, &push->need);
 }
 
-/* Reads the documents that the region's policies see as data.external. */
+/* Validates the bundle with the documents that it may read, and under the outer layers. */
 static enum err
-push_external(struct push *push, struct arena *arena, struct value *ret, struct diag *diag)
+validate_in_scope(struct push *push, struct arena *arena, struct diag *diag)
 {
-	char digest[SHA256_HEX_SIZE];
+	struct policy_cache *cache;
 	struct state_view *view;
+	struct catalog catalog;
+	struct value external;
 	enum err e = replica_open_view(push->request->replica, &view, diag);
 
 	if (e != OK)
 		return e;
-	e = state_external(view, push->request->routing.region, arena, ret, digest, diag);
+	cache = policy_cache_new();
+	e = state_catalog(view, push->scope, arena, &catalog, diag);
+	if (e == OK)
+		e = policy_cache_external(cache, &catalog, push->scope, stored_blob_reader(view),
+		    arena, &external, diag);
+	if (e == OK)
+		e = validation_set_scope(&push->validation, push->scope, &catalog,
+		    stored_blob_reader(view), diag);
+	/* An open view can block the writes of all regions, and tests take long. */
 	state_view_close(view);
+	if (e == OK)
+		validate_bundle(&push->validation, push->bytes, external);
+	policy_cache_free(cache);
 	return e;
 }
 
-/* Adds notes for a probably misspelled region, and for objects that the bundle
- * has no policy for. */
+/* Adds notes for a probably misspelled region, and for objects that neither the region's bundle nor
+ * that of "*" has a policy for. */
 static void
-add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
+add_region_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 {
 	struct request *request = push->request;
 	struct str region = request->routing.region;
@@ -116,7 +133,7 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	};
 	struct state_view *view;
 
-	if (str_eq_c(region, "*") || replica_open_view(request->replica, &view, NULL) != OK)
+	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
 	if (!push->args.create_region && !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR("")))
@@ -131,15 +148,30 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	state_view_close(view);
 }
 
+static void
+add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
+{
+	if (push->validation.notes.len != 0)
+		request_add_note(push->request, "%s", buf_cstr(&push->validation.notes));
+	if (scope_level(push->scope) == LEVEL_REGION)
+		add_region_notes(push, arena, bundle);
+	typo_check_namespace(push->request, push->scope);
+}
+
 /* Reads and verifies the archive. That of a whole repository is often refused, for example for a
  * link or for a manifest below the top, so the error then names the remedy. */
 static enum err
 read_bundle(struct push *push, struct arena *arena, struct bundle *bundle, struct diag *diag)
 {
-	enum err e = signature_read_bundle(push->request->replica, push->request->routing.region,
-	    push->bytes, arena, bundle, &push->proof, diag);
-	size_t len = strlen(diag->text);
+	enum err e = OK;
+	size_t len;
 
+	if (scope_level(push->scope) == LEVEL_NAMESPACE)
+		e = namespace_bundle_check_archive(push->bytes, diag);
+	if (e == OK)
+		e = signature_read_bundle(push->request->replica, push->scope, push->bytes, arena,
+		    bundle, &push->proof, diag);
+	len = strlen(diag->text);
 	if (e == ERR_REFUSED && push->lacks_folder)
 		IGNORE_RESULT(snprintf(diag->text + len, sizeof(diag->text) - len,
 		    "; if this is a Git host's archive, state the bundle's folder with --folder"));
@@ -228,8 +260,8 @@ find_repeated_delivery(const struct push *push)
 
 	if (!is_from_source(push) || replica_open_view(request->replica, &view, NULL) != OK)
 		return STR("");
-	IGNORE_RESULT(state_get(view, STATE_TABLE_PULL, request->routing.region, request->arena,
-	    &row, NULL));
+	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_PULL, push->scope, STR(""),
+	    request->arena, &row, NULL));
 	row_document_read(row, &last);
 	repeats = last.sha256.len != 0 && str_eq(last.from, push->args.from) &&
 	    state_bundle_read(view, last.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, NULL) == OK;
@@ -244,9 +276,9 @@ validate_job(void *data)
 {
 	struct push *push = data;
 	struct arena *arena = arena_new();
-	struct value external;
 	struct bundle bundle;
 	struct diag diag = { 0 };
+	enum err e;
 
 	/* Do not delay other pushes for a client that has timed out. */
 	if (clock_mono_ns() > push->request->forwarding.deadline_ns) {
@@ -256,18 +288,20 @@ validate_job(void *data)
 		return;
 	}
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
-	push->repeated = find_repeated_delivery(push);
-	if (read_bundle(push, arena, &bundle, &diag) != OK ||
-	    check_enclosing_folder(push, &bundle, &diag) != OK ||
-	    push_external(push, arena, &external, &diag) != OK) {
+	e = read_bundle(push, arena, &bundle, &diag);
+	if (e == OK)
+		e = check_enclosing_folder(push, &bundle, &diag);
+	if (e == OK)
+		push->repeated = find_repeated_delivery(push);
+	if (e == OK && push->repeated.len == 0)
+		e = validate_in_scope(push, arena, &diag);
+	if (e != OK)
 		validation_fail_diag(&push->validation, &diag);
-	} else if (push->repeated.len == 0) {
+	if (push->validation.code == OK && push->repeated.len == 0) {
 		push_list_files(push, &bundle);
 		push_scan_format(push, &bundle);
-		validate_bundle(&push->validation, push->bytes, external);
-		if (push->validation.code == OK)
-			add_notes(push, arena, &bundle);
-		if (push->validation.code == OK && push->args.activate.tag != VALUE_FALSE) {
+		add_notes(push, arena, &bundle);
+		if (push->args.activate.tag != VALUE_FALSE) {
 			push_plan(push, &bundle);
 			run_dry_run(push, &bundle, push->bytes);
 		}
@@ -286,27 +320,19 @@ dry_run_version_job(void *data)
 	struct row_version version;
 	struct state_view *view;
 	struct bundle bundle;
-	struct value row;
 	uint64_t size;
 	struct diag diag = { 0 };
 	enum err e = replica_open_view(request->replica, &view, &diag);
 
 	if (e == OK) {
-		e = state_get(view, STATE_TABLE_VERSION,
-		    str_from_c(arena_printf(arena, STR_FMT "/%llu",
-			STR_ARG(request->routing.region), (unsigned long long)push->args.version)),
-		    arena, &row, &diag);
-		if (e == ERR_NOTFOUND)
-			e = err_set(&diag, e, "region " STR_FMT " has no bundle version %llu",
-			    STR_ARG(request->routing.region),
-			    (unsigned long long)push->args.version);
-		row_version_read(e == OK ? row : VALUE_UNDEF, &version);
+		e = state_get_version(view, push->scope, push->args.version, arena, &version,
+		    &diag);
 		if (e == OK)
 			e = state_bundle_read(view, version.sha256, 0, STATE_BUNDLE_MAX, &archive,
 			    &size, &diag);
 		if (e == OK)
-			e = signature_check_stored(view, version.region, version.region,
-			    version.sha256, &push->proof, &diag);
+			e = signature_check_stored(view, push->scope, version.sha256, &push->proof,
+			    &diag);
 		state_view_close(view);
 	}
 	if (e == OK)
@@ -396,49 +422,48 @@ with_staging_args(const struct push *push, struct value args)
 		    .staging = push->plan.kept, .text = wire_text_c(push->plan.audit))));
 }
 
+/* Proposes the final command, whose `args` still lack the scope. */
 static void
-submit(struct push *push, const struct state_command *command, replica_done_fn *done)
+propose(struct push *push, enum state_command_kind kind, struct value args)
 {
 	struct request *request = push->request;
+	struct state_command command = {
+		.kind = kind,
+		.args = value_merge(request->arena, args,
+		    wire_object(request->arena,
+			ARGS_FIELDS(start_rollout, .region = value_string(push->scope.region),
+			    .namespace = row_text(push->scope.namespace)))),
+		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
+		.namespaced = rbac_is_namespaced(request),
+		.client = request->client,
+		.seq = request->seq,
+	};
 	struct diag diag = { 0 };
 
-	if (signature_confirm(request->replica, request->routing.region, &push->proof, &diag) !=
-		OK ||
-	    replica_submit(request->replica, command, done, push, &diag) != OK)
-		request_fail_diag(request, &diag);
-}
-
-static void
-propose(struct push *push, struct state_command *command)
-{
 	if (!must_hold(push))
-		command->args = with_staging_args(push, command->args);
-	submit(push, command, on_committed);
+		command.args = with_staging_args(push, command.args);
+	if (signature_confirm(request->replica, push->scope, &push->proof, &diag) != OK ||
+	    replica_submit(request->replica, &command, on_committed, push, &diag) != OK)
+		request_fail_diag(request, &diag);
 }
 
 static void
 on_uploaded(enum err e, const struct state_result *result, void *data)
 {
 	struct push *push = data;
-	struct request *request = push->request;
-	struct arena *arena = request->arena;
-	struct state_command command = {
-		.kind = STATE_PUSH_BUNDLE,
-		.principal = request->principal,
-		.rbac_enforced = request->rbac_enforced,
-		.client = request->client,
-		.seq = request->seq,
-	};
+	struct arena *arena = push->request->arena;
+	struct value args;
 
 	if (e != OK || result->code != OK) {
 		fail_proposal(push, e, result);
 		return;
 	}
-	command.args = wire_object(arena,
-	    ARGS_FIELDS(push_bundle, .region = value_string(request->routing.region),
-		.sha256 = value_string_c(push->sha256), .size = wire_u64(arena, push->bytes.len),
-		.files = push->files, .if_revision = push->args.if_revision,
-		.note = wire_text(push->args.note), .from = wire_text(push->args.from),
+	args = wire_object(arena,
+	    ARGS_FIELDS(push_bundle, .sha256 = value_string_c(push->sha256),
+		.size = wire_u64(arena, push->bytes.len), .files = push->files,
+		.if_revision = push->args.if_revision, .note = wire_text(push->args.note),
+		.from = wire_text(push->args.from),
 		.activate = value_bool(push->args.activate.tag != VALUE_FALSE && !must_hold(push)),
 		.review = !must_hold(push) ?
 		    VALUE_UNDEF :
@@ -446,7 +471,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 		.rules = must_hold(push) ? VALUE_UNDEF : push->plan.rules,
 		.source_revision = !is_from_source(push) ? VALUE_UNDEF :
 							   wire_u64(arena, push->source_revision)));
-	propose(push, &command);
+	propose(push, STATE_PUSH_BUNDLE, args);
 }
 
 /* Responds with the findings if the client requested a dry run. Returns true if
@@ -493,8 +518,13 @@ finish_early(struct push *push)
 	}
 	if (push->validation.code == OK)
 		return finish_dry_run(push) || needs_confirmation(push);
+	/* A note may explain a failed test. */
+	if (push->validation.notes.len != 0)
+		buf_printf(&push->validation.error, "\nnote: %s",
+		    buf_cstr(&push->validation.notes));
 	error = buf_cstr(&push->validation.error);
-	log_info("rejected bundle: user=" STR_FMT " error=%s", STR_ARG(request->principal), error);
+	log_info("rejected bundle: scope=" SCOPE_FMT " user=" STR_FMT " error=%s",
+	    SCOPE_ARG(push->scope), STR_ARG(request->principal), error);
 	if (push->validation.code == ERR_REFUSED)
 		error = admission_explain_unknown(request->replica, error, request->arena);
 	request_fail(request, push->validation.code, "%s", error);
@@ -515,7 +545,8 @@ on_validated(void *data)
 	if (finish_early(push))
 		return;
 	blob_upload_start(request->replica, request->arena, request->principal,
-	    &(struct blob_range){ push->sha256, push->bytes, 0, request->routing.region },
+	    &(struct blob_range){
+		push->sha256, push->bytes, 0, push->scope.region, push->scope.namespace },
 	    on_uploaded, push);
 }
 
@@ -525,21 +556,14 @@ on_version_checked(void *data)
 	struct push *push = data;
 	struct request *request = push->request;
 	bool in_steps = value_defined(push->plan.rules);
-	struct state_command command = {
-		.kind = in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE_BUNDLE,
-		.args = wire_object(request->arena,
-		    ARGS_FIELDS(start_rollout, .region = wire_text(request->routing.region),
-			.version = wire_u64(request->arena, push->args.version),
-			.rules = push->plan.rules, .if_revision = push->args.if_revision,
-			.note = wire_text(push->args.note))),
-		.principal = request->principal,
-		.rbac_enforced = request->rbac_enforced,
-		.client = request->client,
-		.seq = request->seq,
-	};
 
-	if (!finish_early(push))
-		propose(push, &command);
+	if (finish_early(push))
+		return;
+	propose(push, in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE_BUNDLE,
+	    wire_object(request->arena,
+		ARGS_FIELDS(start_rollout, .version = wire_u64(request->arena, push->args.version),
+		    .rules = push->plan.rules, .if_revision = push->args.if_revision,
+		    .note = wire_text(push->args.note))));
 }
 
 /* Starts the validation job. */
@@ -552,6 +576,7 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 
 	push->service = service;
 	push->request = request;
+	push->scope = SCOPE_OF(request->routing);
 	push->args = get_push_args(request);
 	if (run == validate_job)
 		push->args.version = 0; /* The state machine numbers a new version. */
@@ -566,12 +591,10 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 	validation_init(&push->validation);
 	request->data = push;
 	request->data_free = push_free;
-	e = net_pool_submit_for(service->rt->background_pool, request->routing.region, run, done,
-	    push);
+	e = bundle_service_submit(service, push->scope, run, done, push);
 	if (e != OK)
-		request_fail(request, e,
-		    "the validation queue of region " STR_FMT " is full: try again later",
-		    STR_ARG(request->routing.region));
+		request_fail(request, e, "the validation queue of %s is full: try again later",
+		    scope_describe(request->arena, push->scope));
 }
 
 static void
@@ -580,6 +603,8 @@ activate(struct bundle_service *service, struct request *request, bool in_steps)
 	struct diag diag = { 0 };
 	enum err e = request_require(request->routing.region, "region", &diag);
 
+	if (e == OK)
+		e = state_scope_check(SCOPE_OF(request->routing), &diag);
 	if (e == OK && get_push_args(request).version == 0)
 		e = err_set(&diag, ERR_INVAL, "field \"version\" is missing");
 	if (e != OK) {
@@ -605,21 +630,22 @@ bundle_start_rollout(struct bundle_service *service, struct request *request)
 void
 bundle_note_source(struct request *request)
 {
-	struct str region = request->routing.region;
+	struct scope scope = SCOPE_OF(request->routing);
 	struct row_document pull;
 	struct state_view *view;
 	struct value row = VALUE_UNDEF;
 
 	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	IGNORE_RESULT(state_get(view, STATE_TABLE_PULL, region, request->arena, &row, NULL));
+	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_PULL, scope, STR(""), request->arena,
+	    &row, NULL));
 	row_document_read(row, &pull);
 	if (pull.source.known) {
 		request->note = arena_printf(request->arena,
-		    "region " STR_FMT
-		    " polls a bundle source: this version stays active until a new one appears "
-		    "at " STR_FMT "; stop polling with `regent bundle source delete`",
-		    STR_ARG(region), STR_ARG(pull.source.url));
+		    "%s polls a bundle source: this version stays active until a new one appears "
+		    "at " STR_FMT "; stop polling with `regent bundle source delete %s`",
+		    scope_describe(request->arena, scope), STR_ARG(pull.source.url),
+		    scope_flags(request->arena, scope));
 	}
 	state_view_close(view);
 }
@@ -634,7 +660,7 @@ bundle_push(struct bundle_service *service, struct request *request,
 
 	e = request_require(region, "region", &diag);
 	if (e == OK)
-		e = state_name_check(region, "region", true, &diag);
+		e = state_scope_check(SCOPE_OF(request->routing), &diag);
 	if (e == OK && request->body.len == 0)
 		e = err_set(&diag, ERR_INVAL, "the request contains no bundle");
 	if (e == OK && request->body.len > STATE_BUNDLE_MAX)
@@ -663,8 +689,9 @@ run_bundle_push(struct request *request)
 }
 
 const struct rpc_command push_commands[] = {
-	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_bundle_push, push_args_specs },
-	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_bundle_activate,
+	{ "bundle push", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_bundle_push,
+	    push_args_specs },
+	{ "bundle activate", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_bundle_activate,
 	    push_args_specs },
 	{ NULL },
 };

@@ -1,7 +1,6 @@
-/* Admission control for commands that implicitly put a stored version in
- * control: a rollback, the resumption of a rollout, and the deletion of a
- * region's bundles, after which the default bundle applies. Only the last needs a dry run,
- * because the default bundle may never have decided the region's objects. */
+/* Admission control for commands that implicitly put stored versions in control: a rollback, the
+ * resumption of a rollout, and the deletion of a scope's bundles. Only the deletion in a region
+ * needs a dry run, because the entry points of "*" may never have decided its objects. */
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/bundles/signature.h"
@@ -11,7 +10,8 @@ struct reactivation {
 	struct request *request;
 	enum state_command_kind kind;
 	struct value args;
-	struct str owner, sha256; /* of the bundle to verify; empty if there is none */
+	struct scope scope;
+	struct str sha256; /* of the bundle to verify; empty if there is none */
 	bool deletes_active, approved;
 	struct dry_run_options options;
 	struct dry_run_result dry_run;
@@ -25,23 +25,6 @@ set_arg(struct reactivation *r, const char *name, uint64_t number)
 {
 	r->args = value_object_with(r->request->arena, r->args, value_string_c(name),
 	    wire_u64(r->request->arena, number));
-}
-
-/* A region without a bundle of its own follows the default one, which its keys must have signed. */
-static enum err
-resolve_default(struct reactivation *r, struct state_view *view)
-{
-	struct value row = VALUE_UNDEF;
-	struct row_active active;
-	enum err e;
-
-	if (str_eq_c(r->owner, "*"))
-		return OK;
-	r->owner = STR("*");
-	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, r->request->arena, &row, &r->diag);
-	row_active_read(row, &active);
-	r->sha256 = active.sha256;
-	return e == ERR_NOTFOUND ? OK : e;
 }
 
 /* With `verify`, the command names its exact effect, so that a concurrent change
@@ -60,7 +43,7 @@ resolve_rollback(struct reactivation *r, struct state_view *view, const struct r
 		r->kind = STATE_ABORT_ROLLOUT;
 		r->args = wire_object(arena,
 		    ARGS_FIELDS(abort_rollout, .region = value_string(active->region),
-			.note = wire_text(args.note)));
+			.namespace = row_text(active->namespace), .note = wire_text(args.note)));
 	} else {
 		e = state_rollback_version(view, active, args.version, arena, &version, &r->diag);
 		if (e != OK || !verify)
@@ -68,8 +51,6 @@ resolve_rollback(struct reactivation *r, struct state_view *view, const struct r
 		if (version.known) {
 			r->sha256 = version.sha256;
 			set_arg(r, "version", version.version);
-		} else {
-			e = resolve_default(r, view);
 		}
 	}
 	set_arg(r, "if_revision",
@@ -95,7 +76,7 @@ static enum err
 resolve(struct reactivation *r, struct state_view *view)
 {
 	struct request *request = r->request;
-	bool verify = signature_is_required(view, r->owner);
+	bool verify = signature_is_required(view, r->scope, NULL);
 	struct args_rollback_bundle args; /* delete_bundle has the same arguments */
 	struct value row = VALUE_UNDEF;
 	struct row_active active;
@@ -103,14 +84,15 @@ resolve(struct reactivation *r, struct state_view *view)
 
 	args_rollback_bundle_read(r->args, &args);
 	r->deletes_active = r->kind == STATE_DELETE_BUNDLE && args.version == 0;
+	if (r->kind == STATE_DELETE_BUNDLE)
+		return OK;
 	if (!verify && (r->kind != STATE_ROLLBACK_BUNDLE || args.version == 0))
 		return OK;
 	/* A retry must get its original result, although the state has moved on. */
 	if (state_is_duplicate(view, request->client, request->seq))
 		return OK;
-	if (r->kind == STATE_DELETE_BUNDLE)
-		return r->deletes_active ? resolve_default(r, view) : OK;
-	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, request->arena, &row, &r->diag);
+	e = state_get_in_scope(view, STATE_TABLE_ACTIVE, r->scope, STR(""), request->arena, &row,
+	    &r->diag);
 	row_active_read(row, &active);
 	if (r->kind == STATE_ROLLBACK_BUNDLE)
 		return e == OK ? resolve_rollback(r, view, &active, verify) : e;
@@ -124,18 +106,18 @@ resolve(struct reactivation *r, struct state_view *view)
 
 /* Tries the removal of a region's bundle if "*" has one, whose entry points would take over. */
 static enum err
-dry_run_default(struct reactivation *r)
+dry_run_removal(struct reactivation *r)
 {
 	struct state_view *view;
-	bool has_default;
+	bool has_outer;
 	enum err e = replica_open_view(r->request->replica, &view, &r->diag);
 
 	if (e != OK)
 		return e;
-	has_default = scope_is_under_bundle(view, GLOBAL_SCOPE, r->request->arena);
+	has_outer = scope_is_under_bundle(view, GLOBAL_SCOPE, r->request->arena);
 	state_view_close(view);
 	r->options.removes_bundle = true;
-	if (has_default)
+	if (has_outer)
 		r->dry_run = dry_run(&r->options, r->request->arena);
 	return OK;
 }
@@ -153,12 +135,11 @@ verify_job(void *data)
 		r->e = staging_check_delete(view, SCOPE_OF(r->request->routing), r->request->arena,
 		    &r->diag);
 	if (r->e == OK && r->sha256.len != 0)
-		r->e = signature_check_stored(view, r->request->routing.region, r->owner, r->sha256,
-		    &r->proof, &r->diag);
+		r->e = signature_check_stored(view, r->scope, r->sha256, &r->proof, &r->diag);
 	state_view_close(view);
 	if (r->e == OK && r->deletes_active && !r->approved &&
-	    !str_eq_c(r->options.scope.region, "*"))
-		r->e = dry_run_default(r);
+	    scope_level(r->scope) == LEVEL_REGION)
+		r->e = dry_run_removal(r);
 }
 
 static void
@@ -167,14 +148,26 @@ finish(void *data)
 	struct reactivation *r = data;
 
 	if (r->e == OK && r->sha256.len != 0)
-		r->e = signature_confirm(r->request->replica, r->request->routing.region, &r->proof,
-		    &r->diag);
+		r->e = signature_confirm(r->request->replica, r->scope, &r->proof, &r->diag);
 	if (r->e != OK)
 		request_fail_diag(r->request, &r->diag);
 	else if (r->dry_run.verdict > ROW_VERDICT_PASSED)
 		dry_run_refuse(r->request, &r->dry_run);
 	else
 		request_propose(r->request, r->kind, r->args);
+}
+
+/* A signature alone is verified quickly, so a rollback does not queue behind its scope's pushes. */
+static enum err
+submit_job(struct bundle_service *service, struct reactivation *r)
+{
+	const char *tenant = arena_printf(r->request->arena, "reactivate/" SCOPE_FMT,
+	    SCOPE_ARG(r->scope));
+
+	if (r->deletes_active)
+		return bundle_service_submit(service, r->scope, verify_job, finish, r);
+	return net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), verify_job,
+	    finish, r);
 }
 
 void
@@ -189,7 +182,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 	*r = (struct reactivation){ .request = request,
 		.kind = kind,
 		.args = args,
-		.owner = request->routing.region,
+		.scope = SCOPE_OF(request->routing),
 		.options = {
 		    .service = service, .scope = SCOPE_OF(request->routing), .request = request } };
 	if (kind == STATE_DELETE_BUNDLE) {
@@ -197,13 +190,14 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 		IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 		    &r->options.queried));
 	}
-	r->e = request_require(r->owner, "region", &r->diag);
+	r->e = request_require(r->scope.region, "region", &r->diag);
+	if (r->e == OK)
+		r->e = state_scope_check(r->scope, &r->diag);
 	if (r->e == OK)
 		r->e = resolve(r, view);
 	state_view_close(view);
 	if (r->e != OK || (r->sha256.len == 0 && !r->deletes_active))
 		finish(r);
-	else if (net_pool_submit_for(service->rt->background_pool, request->routing.region,
-		     verify_job, finish, r) != OK)
+	else if (submit_job(service, r) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }

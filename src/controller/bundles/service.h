@@ -22,7 +22,7 @@ void bundle_start_rollout(struct bundle_service *service, struct request *reques
 
 /* Proposes STATE_ROLLBACK_BUNDLE, STATE_DELETE_BUNDLE or a command that resumes
  * or aborts a rollout, if the stored version that it puts in control is allowed in
- * the region, and responds. `args` must live as long as the request. */
+ * the scope, and responds. `args` must live as long as the request. */
 void bundle_reactivate(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
 
@@ -37,7 +37,7 @@ void override_admit(struct bundle_service *service, struct request *request, str
 void spec_admit(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
 
-/* Adds a note to the response if the region polls a bundle source, because the
+/* Adds a note to the response if the scope polls a bundle source, because the
  * next new bundle there replaces the operator's choice. */
 void bundle_note_source(struct request *request);
 

@@ -1,77 +1,108 @@
 /* Verifies bundle signatures against the current keys, and enforces the JWT
- * claims `region` and `exp` (RFC 7519, section 4.1.4). */
+ * claims `region` and `exp` (RFC 7519, section 4.1.4).
+ *
+ * A namespace is written as "eu/shop" in the claim `region`. With a claim of its own, a verifier
+ * that overlooked it would accept a team's bundle for the whole region. */
 #include "controller/bundles/signature.h"
 
 #define CLAIMS(FIELD) \
-	FIELD(region, ANY, OPTIONAL, "a region, or an array of regions") \
+	FIELD(region, ANY, OPTIONAL, "*, REGION or REGION/NAMESPACE, or an array of these") \
 	FIELD(exp, ANY, OPTIONAL, "expiry, in Unix seconds")
 WIRE_STRUCT(claims, CLAIMS)
 
-struct requirement { /* one of `keys` must have signed the bundle */
-	struct str region;
-	struct bundle_verifier *keys;
-};
-
-struct requirements {
-	VEC(struct requirement) list;
+struct requirement { /* One of `keys` must have signed the bundle. */
+	struct scope signer; /* The keys belong to it. */
+	struct bundle_verifier *keys; /* NULL if no signature is required. */
 	char digest[SHA256_HEX_SIZE];
 };
 
+static bool
+contains(struct value list, struct value item)
+{
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
+		if (value_eq(list.items[i], item))
+			return true;
+	return false;
+}
+
+/* A region's key lists NAMESPACE, and a key of "*" lists REGION/NAMESPACE. */
+static bool
+key_exempts(const struct row_key *key, struct scope scope, struct arena *arena)
+{
+	if (scope_level(scope) != LEVEL_NAMESPACE)
+		return false;
+	if (scope_level(SCOPE_OF(*key)) == LEVEL_GLOBAL)
+		return contains(key->exempt, value_string_c(scope_text(arena, scope)));
+	return scope_level(SCOPE_OF(*key)) == LEVEL_REGION &&
+	    contains(key->exempt, value_string(scope.namespace));
+}
+
 static void
-add_key(struct requirements *all, struct str region, const struct row_key *key, struct arena *arena)
+add_key(struct requirement *required, const struct row_key *key, struct arena *arena)
 {
 	struct bundle_verifier *verifier = arena_zalloc(arena, sizeof(*verifier));
-	const char *text = arena_printf(arena, "%s " STR_FMT " " STR_FMT " " STR_FMT, all->digest,
-	    STR_ARG(region), STR_ARG(key->alg), STR_ARG(key->pem));
-	struct requirement *last;
+	const char *text = arena_printf(arena, "%s " STR_FMT " " STR_FMT, required->digest,
+	    STR_ARG(key->alg), STR_ARG(key->pem));
 
-	if (all->list.n == 0 || !str_eq(all->list.items[all->list.n - 1].region, region))
-		avec_push(arena, &all->list, ((struct requirement){ region, NULL }));
-	last = &all->list.items[all->list.n - 1];
 	verifier->alg = arena_strndup(arena, key->alg.p, key->alg.len);
 	verifier->key = key->pem;
-	verifier->alternative = last->keys;
-	last->keys = verifier;
-	sha256_hex(text, strlen(text), all->digest);
+	verifier->alternative = required->keys;
+	required->keys = verifier;
+	sha256_hex(text, strlen(text), required->digest);
 }
 
+/* Sets *ret to all keys of `signer`, if any of them binds `scope`. */
 static enum err
-find_requirements(struct state_view *view, struct str region, struct arena *arena,
-    struct requirements *ret, struct diag *diag)
+read_binding_keys(struct state_view *view, struct scope signer, struct scope scope,
+    struct arena *arena, struct requirement *ret, struct diag *diag)
 {
-	struct value keys, active;
-	struct row_key key;
-	enum err e = state_list(view, STATE_TABLE_KEY, NULL, arena, &keys, diag);
+	const struct state_list_query query = { .region = signer.region,
+		.space = signer.namespace };
+	struct requirement required = { .signer = signer };
+	bool binds = false;
+	struct value rows;
+	enum err e = state_list(view, STATE_TABLE_KEY, &query, arena, &rows, diag);
 
-	*ret = (struct requirements){ .digest = "" };
-	if (e != OK)
-		return e;
-	for (uint32_t i = 0; i < keys.len; i++) {
-		row_key_read(keys.items[i], &key);
-		if (str_eq(key.region, region) || str_eq_c(key.region, "*"))
-			add_key(ret, region, &key, arena);
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_key key;
+
+		row_key_read(rows.items[i], &key);
+		if (!scope_eq(SCOPE_OF(key), signer))
+			continue;
+		add_key(&required, &key, arena);
+		binds |= !key_exempts(&key, scope, arena);
 	}
-	/* A key of "*" satisfies every region. */
-	if (ret->list.n != 0 || !str_eq_c(region, "*"))
-		return OK;
-	for (uint32_t i = 0; i < keys.len; i++) {
-		row_key_read(keys.items[i], &key);
-		if (state_get(view, STATE_TABLE_ACTIVE, key.region, arena, &active, NULL) != OK)
-			add_key(ret, key.region, &key, arena);
-	}
-	return OK;
+	if (binds)
+		*ret = required;
+	return e;
 }
 
 static enum err
-current_requirements(const struct replica *replica, struct str region, struct arena *arena,
-    struct requirements *ret, struct diag *diag)
+find_requirement(struct state_view *view, struct scope scope, struct arena *arena,
+    struct requirement *ret, struct diag *diag)
+{
+	enum err e = OK;
+
+	*ret = (struct requirement){ .signer = scope };
+	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(scope); level--) {
+		e = read_binding_keys(view, scope_outer(scope, (enum scope_level)level), scope,
+		    arena, ret, diag);
+		if (e != OK || ret->keys != NULL)
+			break;
+	}
+	return e;
+}
+
+static enum err
+current_requirement(const struct replica *replica, struct scope scope, struct arena *arena,
+    struct requirement *ret, struct diag *diag)
 {
 	struct state_view *view;
 	enum err e = replica_open_view(replica, &view, diag);
 
 	if (e != OK)
 		return e;
-	e = find_requirements(view, region, arena, ret, diag);
+	e = find_requirement(view, scope, arena, ret, diag);
 	state_view_close(view);
 	return e;
 }
@@ -89,19 +120,18 @@ check_expiry(int64_t expires_s, struct diag *diag)
 }
 
 static enum err
-check_claims(struct value payload, struct str owner, int64_t *expires_s, struct diag *diag)
+check_claims(struct value payload, struct scope scope, struct arena *arena, int64_t *expires_s,
+    struct diag *diag)
 {
+	struct value name = value_string_c(scope_text(arena, scope));
 	struct claims claims;
-	bool allowed;
 
 	claims_read(payload, &claims);
-	allowed = !value_defined(claims.region) || value_eq(claims.region, value_string(owner));
-	for (uint32_t i = 0; claims.region.tag == VALUE_ARRAY && i < claims.region.len; i++)
-		allowed |= value_eq(claims.region.items[i], value_string(owner));
-	if (!allowed)
+	if (value_defined(claims.region) && !value_eq(claims.region, name) &&
+	    !contains(claims.region, name))
 		return err_set(diag, ERR_REFUSED,
-		    "the bundle is signed for another region: sign it with --region '" STR_FMT "'",
-		    STR_ARG(owner));
+		    "the bundle is signed for another scope: sign it with %s",
+		    scope_flags(arena, scope));
 	if (value_defined(claims.exp) &&
 	    (!value_is_number(claims.exp) || !value_to_int64(claims.exp, expires_s)))
 		return err_set(diag, ERR_REFUSED,
@@ -111,9 +141,11 @@ check_claims(struct value payload, struct str owner, int64_t *expires_s, struct 
 }
 
 static enum err
-check_requirement(const struct requirement *required, struct str owner, struct str archive,
+verify(const struct requirement *required, struct scope scope, struct str archive,
     int64_t *expires_s, struct diag *diag)
 {
+	bool can_be_exempted = scope_level(scope) == LEVEL_NAMESPACE &&
+	    !scope_eq(required->signer, scope);
 	struct arena *arena = arena_new();
 	struct bundle_verifier verifier = *required->keys;
 	struct value claims = VALUE_UNDEF;
@@ -124,89 +156,87 @@ check_requirement(const struct requirement *required, struct str owner, struct s
 	verifier.ret_claims = &claims;
 	if (bundle_read_archive_with(arena, archive,
 		&(struct bundle_options){ .verifier = &verifier }, &bundle, &inner) == OK)
-		e = check_claims(claims, owner, expires_s, diag);
-	else if (str_eq(required->region, owner))
-		e = err_set(diag, ERR_REFUSED,
-		    "the bundle is not signed by a key of this region (%s): sign it with `regent "
-		    "build --signing-key`, and see `regent auth signing-key list`",
-		    inner.text);
+		e = check_claims(claims, scope, arena, expires_s, diag);
 	else
 		e = err_set(diag, ERR_REFUSED,
-		    "region " STR_FMT
-		    " would use the default bundle, which is not signed by a key of that region "
-		    "(%s): sign it, or let the region have its own bundle",
-		    STR_ARG(required->region), inner.text);
+		    "the bundle is not signed by a key of %s (%s): sign it with `regent build "
+		    "--signing-key`, %s",
+		    scope_describe(arena, required->signer), inner.text,
+		    can_be_exempted ? "or ask an admin of that scope to exempt the namespace" :
+				      "and see `regent auth signing-key list`");
 	arena_free(arena);
 	return e;
 }
 
 static enum err
-check_requirements(const struct requirements *all, struct str owner, struct str archive,
+check_requirement(const struct requirement *required, struct scope scope, struct str archive,
     struct signature_proof *proof, struct diag *diag)
 {
 	int64_t expires_s = INT64_MAX;
-	enum err e = OK;
+	enum err e = required->keys == NULL ? OK :
+					      verify(required, scope, archive, &expires_s, diag);
 
-	for (size_t i = 0; e == OK && i < all->list.n; i++)
-		e = check_requirement(&all->list.items[i], owner, archive, &expires_s, diag);
 	if (e == OK && proof != NULL) {
-		memcpy(proof->keys, all->digest, sizeof(proof->keys));
+		memcpy(proof->keys, required->digest, sizeof(proof->keys));
 		proof->expires_s = expires_s;
 	}
 	return e;
 }
 
 bool
-signature_is_required(struct state_view *view, struct str region)
+signature_is_required(struct state_view *view, struct scope scope, struct scope *ret_signer)
 {
 	struct arena *arena = arena_new();
-	struct requirements all;
-	bool required = find_requirements(view, region, arena, &all, NULL) != OK || all.list.n != 0;
+	struct requirement required;
+	bool is_required = find_requirement(view, scope, arena, &required, NULL) != OK ||
+	    required.keys != NULL;
 
+	if (is_required && ret_signer != NULL)
+		*ret_signer = required.signer;
 	arena_free(arena);
-	return required;
+	return is_required;
 }
 
 enum err
-signature_read_bundle(const struct replica *replica, struct str region, struct str archive,
+signature_read_bundle(const struct replica *replica, struct scope scope, struct str archive,
     struct arena *arena, struct bundle *ret, struct signature_proof *proof, struct diag *diag)
 {
-	struct requirements all;
-	enum err e = current_requirements(replica, region, arena, &all, diag);
+	struct requirement required;
+	enum err e = current_requirement(replica, scope, arena, &required, diag);
 
 	if (e == OK)
-		e = check_requirements(&all, region, archive, proof, diag);
+		e = check_requirement(&required, scope, archive, proof, diag);
 	return e == OK ? bundle_read_archive(arena, archive, ret, diag) : e;
 }
 
 enum err
-signature_check_stored(struct state_view *view, struct str region, struct str owner,
-    struct str sha256, struct signature_proof *proof, struct diag *diag)
+signature_check_stored(struct state_view *view, struct scope scope, struct str sha256,
+    struct signature_proof *proof, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct buf archive = { 0 };
-	struct requirements all;
+	struct requirement required;
 	uint64_t size;
-	enum err e = find_requirements(view, region, arena, &all, diag);
+	enum err e = find_requirement(view, scope, arena, &required, diag);
 
-	if (e == OK && all.list.n != 0)
+	if (e == OK && required.keys != NULL)
 		e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
 	if (e == OK)
-		e = check_requirements(&all, owner, buf_str(&archive), proof, diag);
+		e = check_requirement(&required, scope, buf_str(&archive), proof, diag);
 	buf_fini(&archive);
 	arena_free(arena);
 	return e;
 }
 
 enum err
-signature_confirm(const struct replica *replica, struct str region,
+signature_confirm(const struct replica *replica, struct scope scope,
     const struct signature_proof *proof, struct diag *diag)
 {
 	struct arena *arena = arena_new();
-	struct requirements all;
-	enum err e = current_requirements(replica, region, arena, &all, diag);
+	struct requirement required;
+	enum err e = current_requirement(replica, scope, arena, &required, diag);
 
-	if (e == OK && strcmp(all.digest, proof->keys) != 0)
+	if (e == OK && strcmp(required.digest, proof->keys) != 0)
 		e = err_set(diag, ERR_REFUSED,
 		    "the signing keys changed while the bundle was being verified: repeat the "
 		    "command");

@@ -1,9 +1,11 @@
 /* Signature verification for every path on which a bundle becomes active.
  *
- * A region that has signing keys, or inherits those of "*", accepts only bundles
- * that one of these keys has signed. The default bundle must also satisfy each
- * region that uses it. All functions are thread-safe and return ERR_REFUSED with
- * the reason; those that read an archive are meant for workers. */
+ * The outermost scope whose keys bind a bundle decides: one of its keys must have signed it. A key
+ * binds its own scope and all inner ones, except for the namespaces that it exempts. A key of an
+ * inner scope therefore never lifts the requirement of an outer one.
+ *
+ * All functions are thread-safe and return ERR_REFUSED with the reason. Those that read an archive
+ * are meant for workers. */
 #pragma once
 
 #include "controller/replica/replica.h"
@@ -15,20 +17,20 @@ struct signature_proof {
 	int64_t expires_s; /* Unix time */
 };
 
-/* Returns false if no key applies to the bundles of `region`. */
-bool signature_is_required(struct state_view *view, struct str region);
+/* Returns false if no key binds the bundles of `scope`. Otherwise sets *ret_signer, which may be
+ * NULL, to the scope whose keys decide. It borrows from `scope`. */
+bool signature_is_required(struct state_view *view, struct scope scope, struct scope *ret_signer);
 
-/* Reads an archive for `region` into `arena`, and verifies its signature. */
-MUST_CHECK enum err signature_read_bundle(const struct replica *replica, struct str region,
+/* Reads an archive for `scope` into `arena`, and verifies its signature. */
+MUST_CHECK enum err signature_read_bundle(const struct replica *replica, struct scope scope,
     struct str archive, struct arena *arena, struct bundle *ret, struct signature_proof *proof,
     struct diag *diag);
 
-/* Verifies that the stored bundle `sha256` of the region `owner` may decide in
- * `region`. The two differ for the default bundle. `proof` may be NULL. */
-MUST_CHECK enum err signature_check_stored(struct state_view *view, struct str region,
-    struct str owner, struct str sha256, struct signature_proof *proof, struct diag *diag);
+/* Verifies that the stored bundle `sha256` may become that of `scope`. `proof` may be NULL. */
+MUST_CHECK enum err signature_check_stored(struct state_view *view, struct scope scope,
+    struct str sha256, struct signature_proof *proof, struct diag *diag);
 
 /* Checks that the keys are unchanged and the signature has not expired since a
  * verification. Call it directly before the proposal. */
-MUST_CHECK enum err signature_confirm(const struct replica *replica, struct str region,
+MUST_CHECK enum err signature_confirm(const struct replica *replica, struct scope scope,
     const struct signature_proof *proof, struct diag *diag);

@@ -50,6 +50,9 @@ stored_test_run(const struct replica *replica, const struct stored_test *test,
 	if (e == OK)
 		e = policy_cache_external(cache, test->catalog, test->bundle.scope, reader, arena,
 		    &external, diag);
+	if (e == OK)
+		e = validation_set_scope(validation, test->bundle.scope, test->catalog, reader,
+		    diag);
 	/* An open view can block the writes of all regions, and tests take long. */
 	state_view_close(view);
 	if (e == OK)

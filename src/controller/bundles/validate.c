@@ -8,10 +8,18 @@
  * Everything runs in a sandbox process that has CPU and wall-clock limits, and no
  * access to the controller's keys or to the data of other regions.
  * Compiling has the tighter limit, because every controller compiles an
- * accepted bundle again between two ticks. */
+ * accepted bundle again between two ticks.
+ *
+ * Tests that use regent.pipeline run alone and again under the outer layers. Either success is
+ * enough, so that an outer freeze cannot block a fix. The second run reports only the names of
+ * tests, because its errors could quote an outer bundle or document. */
 #include "controller/bundles/validate.h"
 
+#include <malloc.h>
+
 #include "base/resource_limits.h"
+#include "controller/bundles/namespace_bundle.h"
+#include "controller/bundles/outer_layers.h"
 #include "daemon/sandbox.h"
 #include "decision/pipeline/pipeline.h"
 #include "decision/policy/check.h"
@@ -23,6 +31,8 @@ enum {
 	TESTS_MAX = 10000,
 	TESTS_CPU_S = 20, /* for all tests together */
 	WALL_TIME_S = 120, /* wall clock, generous for a busy host */
+	NAMESPACE_COMPILE_CPU_S = 1, /* ends a compilation far beyond NAMESPACE_COMPILE_MS */
+	NOTED_TESTS_MAX = 5, /* tests that a note names */
 };
 /* The compiler appends the name of the offending builtin. */
 #define OFFLINE_MESSAGE \
@@ -43,6 +53,9 @@ void
 validation_fini(struct validation *validation)
 {
 	buf_fini(&validation->error);
+	buf_fini(&validation->scope);
+	buf_fini(&validation->outer_layers);
+	buf_fini(&validation->notes);
 }
 
 void
@@ -63,6 +76,112 @@ validation_fail_diag(struct validation *validation, const struct diag *diag)
 
 	diag_format(diag, text, sizeof(text));
 	validation_fail(validation, ERR_REFUSED, "%s", text);
+}
+
+enum err
+validation_set_scope(struct validation *validation, struct scope scope,
+    const struct catalog *catalog, struct blob_reader reader, struct diag *diag)
+{
+	buf_clear(&validation->scope);
+	buf_printf(&validation->scope, SCOPE_FMT, SCOPE_ARG(scope));
+	buf_clear(&validation->outer_layers);
+	return outer_layers_pack(catalog, scope, reader, &validation->outer_layers, diag);
+}
+
+static struct scope
+get_scope(const struct validation *validation)
+{
+	return validation->scope.len == 0 ? GLOBAL_SCOPE : scope_parse(buf_str(&validation->scope));
+}
+
+static bool
+is_for_namespace(const struct validation *validation)
+{
+	return scope_level(get_scope(validation)) == LEVEL_NAMESPACE;
+}
+
+static int
+compile_limit_s(const struct validation *validation)
+{
+	return is_for_namespace(validation) ? NAMESPACE_COMPILE_CPU_S : LIMIT_COMPILE_CPU_S;
+}
+
+static int
+tests_limit_s(const struct validation *validation)
+{
+	return is_for_namespace(validation) ? NAMESPACE_TESTS_CPU_S : TESTS_CPU_S;
+}
+
+/* Returns the buffer of the notes, ready for one more. */
+static struct buf *
+begin_note(struct validation *validation)
+{
+	if (validation->notes.len != 0)
+		buf_add_c(&validation->notes, "; ");
+	return &validation->notes;
+}
+
+/* The checks, which run in the sandbox. Each returns false if it has rejected the bundle. */
+
+struct load_cost {
+	int64_t cpu_ns, bytes;
+};
+
+/* Returns what this process has used so far. Under a sanitizer, the bytes are always 0. */
+static struct load_cost
+cost_so_far(void)
+{
+	struct mallinfo2 heap = mallinfo2();
+
+	return (struct load_cost){ clock_process_ns(), (int64_t)(heap.uordblks + heap.hblkhd) };
+}
+
+static struct load_cost
+cost_since(struct load_cost start)
+{
+	struct load_cost now = cost_so_far();
+
+	return (struct load_cost){ now.cpu_ns - start.cpu_ns, now.bytes - start.bytes };
+}
+
+/* Measures the loading of a bundle, without the copy that policy_new() makes of data.external. In
+ * a cluster, all layers share the documents. */
+static struct load_cost
+measure_load(struct arena *arena, const struct bundle *bundle, struct value external)
+{
+	struct rego_errors errors = { .arena = arena };
+	struct load_cost start = cost_so_far(), copy, load;
+	struct policy *policy = NULL;
+
+	if (value_defined(external))
+		(void)value_copy(arena, external);
+	copy = cost_since(start);
+	start = cost_so_far();
+	IGNORE_RESULT(policy_new(bundle, &policy, &errors, NULL));
+	load = cost_since(start);
+	policy_free(policy);
+	return (struct load_cost){ load.cpu_ns - copy.cpu_ns, load.bytes - copy.bytes };
+}
+
+/* Checks a namespace's bundle after a first compilation has initialized the engine. */
+static bool
+check_load_cost(struct validation *validation, struct arena *arena, const struct bundle *bundle)
+{
+	struct load_cost cost;
+
+	sandbox_limit_cpu(NAMESPACE_COMPILE_CPU_S);
+	cost = measure_load(arena, bundle, value_get(bundle->data, value_string_c("external")));
+	if (cost.cpu_ns > NAMESPACE_COMPILE_MS * NS_PER_MS)
+		validation_fail(validation, ERR_LIMIT,
+		    "the bundle takes %lld ms to compile, but that of a namespace may take at most "
+		    "%d ms: simplify its rules, above all those that do not read the input",
+		    (long long)(cost.cpu_ns / NS_PER_MS), NAMESPACE_COMPILE_MS);
+	else if (cost.bytes > NAMESPACE_COMPILED_BYTES_MAX)
+		validation_fail(validation, ERR_LIMIT,
+		    "the compiled bundle needs more than %d MiB, which is the limit for a "
+		    "namespace: reduce its data, and the values of rules that do not read the input",
+		    NAMESPACE_COMPILED_BYTES_MAX >> 20);
+	return validation->code == OK;
 }
 
 /* Checks the settings in data.regent. */
@@ -134,8 +253,7 @@ static bool
 check_entry_points(struct validation *validation, const struct bundle *bundle,
     struct rego_policy *policy)
 {
-	bool has_rules = rego_policy_has_path(policy, "data.rules") ||
-	    rego_policy_has_path(policy, "data.teams");
+	bool has_rules = rego_policy_has_path(policy, "data.rules");
 	struct diag diag = { 0 };
 
 	if (bundle_check_entries(bundle, policy, &diag) != OK) {
@@ -160,69 +278,185 @@ check_rules(struct validation *validation, struct arena *arena, const struct bun
 	return true;
 }
 
-static void
-report_failed_test(struct validation *validation, bool first, const struct rego_rule_info *rule,
+/* Tests */
+
+struct test_suite {
+	const struct bundle *bundle;
+	struct rego_policy *policy; /* with the tests */
+	struct test_cases cases;
+	struct arena *arena;
+};
+
+/* Returns the failure of a test as a line in the suite's arena, or NULL if there is none. */
+static const char *
+describe_failure(const struct test_suite *suite, const struct rego_rule_info *rule,
     const struct test_result *result)
 {
 	bool failed = result->outcome == TEST_FAIL;
 
-	validation_fail(validation, ERR_REFUSED, "%s\n%s:%u: %s %s%s",
-	    first ? "the bundle fails its own tests:" : "", rule->file, rule->row, rule->path,
+	if (!failed && result->outcome != TEST_ERROR)
+		return NULL;
+	return arena_printf(suite->arena, "%s:%u: %s %s%s", rule->file, rule->row, rule->path,
 	    failed ? "failed" : "failed with an error: ",
 	    failed || result->errors.list.n == 0 ? "" : result->errors.list.items[0].text);
 }
 
-static bool
-run_tests(struct validation *validation, struct arena *arena, const struct bundle *bundle,
-    struct rego_policy *policy, const struct rego_host *host)
+/* Runs the tests until their time is up, and returns the number that have run. Sets their entries
+ * of `failures`, as describe_failure() does. */
+static size_t
+run_tests(const struct validation *validation, const struct test_suite *suite,
+    const struct pipeline_tester *tester, const char **failures)
 {
-	struct test_cases cases = test_find(arena, policy);
-	struct rego_eval eval = {
-		.data = bundle->data,
+	const struct rego_eval eval = {
+		.data = suite->bundle->data,
 		.now_ns = validation->now_ns,
 		.seed = TEST_SEED,
 		.limits = { .fuel = TEST_FUEL, .memory = TEST_MEMORY_BYTES },
-		.host = host,
+		.host = pipeline_tester_host(tester),
 	};
-	int64_t deadline_ns = clock_mono_ns() + validation->tests_ms * NS_PER_MS;
-	size_t i, failed = 0;
+	int64_t limit_ms = MIN((int64_t)validation->tests_ms, tests_limit_s(validation) * 1000);
+	int64_t deadline_ns = clock_process_ns() + limit_ms * NS_PER_MS;
+	size_t i;
 
-	if (cases.n > TESTS_MAX) {
-		validation_fail(validation, ERR_LIMIT, "the bundle has more than %d tests",
-		    TESTS_MAX);
-		return false;
-	}
-	for (i = 0; i < cases.n; i++) {
-		struct arena *scratch;
-		struct test_result result;
+	for (i = 0; i < suite->cases.n && clock_process_ns() <= deadline_ns; i++) {
+		struct arena *scratch = arena_new();
+		struct test_result result = test_run(scratch, suite->policy, &suite->cases.list[i],
+		    &eval);
 
-		if (clock_mono_ns() > deadline_ns) {
-			validation_fail(validation, ERR_LIMIT,
-			    "the bundle's tests take longer than %d s", TESTS_CPU_S);
-			return false;
-		}
-		scratch = arena_new();
-		result = test_run(scratch, policy, &cases.list[i], &eval);
-		if (result.outcome == TEST_FAIL || result.outcome == TEST_ERROR)
-			report_failed_test(validation, failed++ == 0, &cases.list[i].rule, &result);
+		failures[i] = describe_failure(suite, &suite->cases.list[i].rule, &result);
 		arena_free(scratch);
 	}
-	return failed == 0;
+	return i;
 }
 
-static bool
-test_with_pipeline(struct validation *validation, struct arena *arena, const struct bundle *bundle,
-    struct rego_policy *policy)
+/* Runs the tests under the outer layers, and clears the `failures` of those that pass. Adds a note
+ * for those that only fail there. */
+static void
+run_tests_again(struct validation *validation, const struct test_suite *suite,
+    const struct pipeline_tester *tester, const char **failures)
 {
+	const char **outer = arena_array(suite->arena, suite->cases.n, sizeof(*outer));
+	size_t n_run, n_overruled = 0;
+
+	/* Slow outer rules must end at the deadline, and not at the limit of the process. */
+	sandbox_limit_cpu(2 * (unsigned)tests_limit_s(validation));
+	n_run = run_tests(validation, suite, tester, outer);
+	for (size_t i = 0; i < n_run; i++) {
+		const struct rego_rule_info *rule = &suite->cases.list[i].rule;
+
+		if (outer[i] == NULL)
+			failures[i] = NULL;
+		else if (failures[i] == NULL && n_overruled++ < NOTED_TESTS_MAX)
+			buf_printf(begin_note(validation),
+			    "%s:%u: %s passes alone, but fails under the outer bundles", rule->file,
+			    rule->row, rule->path);
+	}
+	if (n_overruled > NOTED_TESTS_MAX)
+		buf_printf(begin_note(validation), "tests that fail only there: %zu in all",
+		    n_overruled);
+	if (n_run < suite->cases.n)
+		buf_printf(begin_note(validation),
+		    "only %zu of %zu tests ran under the outer bundles within %d s", n_run,
+		    suite->cases.n, tests_limit_s(validation));
+}
+
+static void
+report_failures(struct validation *validation, const char *const *failures, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (failures[i] != NULL)
+			validation_fail(validation, ERR_REFUSED, "%s\n%s",
+			    validation->code == OK ? "the bundle fails its own tests:" : "",
+			    failures[i]);
+}
+
+/* `outer` has the outer layers, or is NULL if the tests only run alone. */
+static void
+check_tests(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    struct rego_policy *policy, const struct policy *outer)
+{
+	const struct test_suite suite = { bundle, policy, test_find(arena, policy), arena };
+	const char **failures = arena_array(arena, suite.cases.n, sizeof(*failures));
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_tester *tester;
-	bool passed;
 
-	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit, &tester, &errors) != OK)
-		return fail_with_errors(validation, "invalid entry point: ", &errors);
-	passed = run_tests(validation, arena, bundle, policy, pipeline_tester_host(tester));
+	if (suite.cases.n > TESTS_MAX) {
+		validation_fail(validation, ERR_LIMIT, "the bundle has more than %d tests",
+		    TESTS_MAX);
+		return;
+	}
+	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit, &tester, &errors) != OK) {
+		IGNORE_RESULT(fail_with_errors(validation, "invalid entry point: ", &errors));
+		return;
+	}
+	if (run_tests(validation, &suite, tester, failures) < suite.cases.n) {
+		validation_fail(validation, ERR_LIMIT, "the bundle's tests take longer than %d s",
+		    tests_limit_s(validation));
+	} else {
+		if (outer != NULL) {
+			pipeline_tester_set_outer(tester, get_scope(validation), outer);
+			run_tests_again(validation, &suite, tester, failures);
+		}
+		report_failures(validation, failures, suite.cases.n);
+	}
 	pipeline_tester_free(tester);
-	return passed;
+}
+
+/* A false match only costs time, so the syntax trees are not searched. */
+static bool
+may_use_pipeline(const struct bundle *bundle)
+{
+	for (size_t i = 0; i < bundle->n_sources; i++)
+		if (str_find(bundle->sources[i].text, STR("regent.pipeline"), 0) >= 0)
+			return true;
+	return false;
+}
+
+/* Outer layers */
+
+static void
+note_replacement(struct validation *validation, const char *own, const char *outer)
+{
+	buf_printf(begin_note(validation),
+	    "the bundle's %s replaces %s of * in this region, and the rules of * still apply", own,
+	    outer);
+}
+
+/* Compares the entry points of a region's bundle with those of "*". */
+static void
+compare_entry_points(struct validation *validation, const struct bundle *bundle,
+    const struct rego_policy *policy, const struct policy *outer)
+{
+	const struct policy_layer *scaling = policy_scaling_layer(outer);
+	const struct policy_layer *circuit = policy_circuit_layer(outer);
+	const struct policy_layer *request = policy_request_layer(outer);
+	bool has_rules = policy_rule_set(outer)->rules.n != 0;
+	bool is_request_noted = false;
+
+	validation->scales |= has_rules || scaling != NULL;
+	validation->breaks |= has_rules || circuit != NULL;
+	if (policy_layer(outer, LEVEL_GLOBAL)->error != NULL)
+		return;
+	if (scaling != NULL && rego_policy_has_path(policy, bundle->scaling))
+		note_replacement(validation, bundle->scaling, scaling->scaling);
+	if (circuit != NULL && rego_policy_has_path(policy, bundle->circuit)) {
+		note_replacement(validation, bundle->circuit, circuit->circuit);
+		is_request_noted = strcmp(bundle->request, bundle->circuit) == 0 &&
+		    strcmp(circuit->request, circuit->circuit) == 0;
+	}
+	if (request != NULL && !is_request_noted && rego_policy_has_path(policy, bundle->request))
+		note_replacement(validation, bundle->request, request->request);
+}
+
+/* Returns the outer layers, or NULL if there are none or the validation does not need them. */
+static struct policy *
+compile_outer_layers(const struct validation *validation, const struct bundle *bundle,
+    struct str packed)
+{
+	if (is_for_namespace(validation) && !may_use_pipeline(bundle))
+		return NULL;
+	sandbox_limit_cpu((SCOPE_LEVELS - 1) * LIMIT_COMPILE_CPU_S);
+	return outer_layers_compile(packed, get_scope(validation));
 }
 
 /* Checks that the bundle leaves data.external to the operator. */
@@ -253,38 +487,80 @@ check_reserved_paths(struct validation *validation, const struct bundle *bundle,
 	return true;
 }
 
+static bool
+check_namespace_sources(struct validation *validation, const struct bundle *bundle)
+{
+	struct diag diag = { 0 };
+
+	if (is_for_namespace(validation) && namespace_bundle_check_sources(bundle, &diag) != OK)
+		validation_fail(validation, diag.code, "%s", diag.text);
+	return validation->code == OK;
+}
+
+static bool
+check_namespace_policy(struct validation *validation, struct arena *arena,
+    const struct bundle *with_data, const struct rego_policy *policy)
+{
+	struct diag diag = { 0 };
+	const char *hint;
+
+	if (!is_for_namespace(validation))
+		return true;
+	if (namespace_bundle_check_packages(with_data, policy, &diag) != OK) {
+		validation_fail(validation, diag.code, "%s", diag.text);
+		return false;
+	}
+	hint = namespace_bundle_missing_document(policy,
+	    value_get(with_data->data, value_string_c("external")), arena);
+	if (hint != NULL)
+		buf_add_c(begin_note(validation), hint);
+	return check_load_cost(validation, arena, with_data);
+}
+
 /* Runs the checks in order and stops at the first failure. */
 static void
 run_checks(struct validation *validation, struct arena *arena, const struct bundle *bundle,
-    const struct bundle *with_data)
+    const struct bundle *with_data, struct str outer_layers)
 {
 	struct rego_policy *policy = NULL, *tested = NULL;
+	struct policy *outer = NULL;
 
-	if (check_settings(validation, arena, with_data) &&
-	    compile_policies(validation, arena, with_data, &policy))
-		sandbox_limit_cpu(TESTS_CPU_S);
-	if (policy != NULL && check_roots(validation, bundle, policy) &&
-	    check_reserved_paths(validation, bundle, policy) &&
-	    check_entry_points(validation, bundle, policy) &&
-	    compile_tests(validation, arena, with_data, &tested) &&
+	sandbox_limit_cpu((unsigned)compile_limit_s(validation));
+	if (!check_namespace_sources(validation, bundle) ||
+	    !check_settings(validation, arena, with_data) ||
+	    !compile_policies(validation, arena, with_data, &policy) ||
+	    !check_roots(validation, bundle, policy) ||
+	    !check_reserved_paths(validation, bundle, policy) ||
+	    !check_namespace_policy(validation, arena, with_data, policy) ||
+	    !check_entry_points(validation, bundle, policy))
+		goto out;
+	outer = compile_outer_layers(validation, bundle, outer_layers);
+	if (outer != NULL && !is_for_namespace(validation))
+		compare_entry_points(validation, bundle, policy, outer);
+	sandbox_limit_cpu((unsigned)tests_limit_s(validation));
+	if (compile_tests(validation, arena, with_data, &tested) &&
 	    check_rules(validation, arena, bundle, tested))
-		IGNORE_RESULT(test_with_pipeline(validation, arena, with_data, tested));
+		check_tests(validation, arena, with_data, tested,
+		    may_use_pipeline(bundle) ? outer : NULL);
+out:
+	policy_free(outer);
 	rego_policy_unref(policy);
 	rego_policy_unref(tested);
 }
 
 /* The sandbox */
 
-/* The sandbox writes these bytes, followed by the error message. */
+/* The sandbox writes these bytes, followed by the notes, a NUL and the error message. */
 enum { RESULT_CODE, RESULT_SCALES, RESULT_BREAKS, RESULT_SIZE };
 
 #define SANDBOX_NAME "regentd-validate"
 
-/* The sandbox reads this header, the archive, and data.external as MessagePack
- * if it is defined. */
+/* The sandbox reads a header and then these parts. data.external is MessagePack, or empty. */
+enum { INPUT_SCOPE, INPUT_ARCHIVE, INPUT_EXTERNAL, INPUT_OUTER_LAYERS, INPUT__COUNT };
+
 struct input_header {
 	int64_t now_ns;
-	uint64_t tests_ms, archive_len;
+	uint64_t tests_ms, lengths[INPUT__COUNT];
 };
 
 static void
@@ -293,28 +569,34 @@ sandbox_main(void *data, struct buf *out)
 	static const struct msgpack_limits unlimited = { UINT32_MAX, VALUE_DEPTH_MAX, UINT32_MAX };
 	const struct str *input = data;
 	const struct input_header *header = (const void *)input->p;
-	struct str archive = str_from(input->p + sizeof(*header), header->archive_len);
-	struct str packed = str_from(archive.p + archive.len,
-	    input->len - sizeof(*header) - archive.len);
+	const char *next = input->p + sizeof(*header);
 	struct validation validation = { .now_ns = header->now_ns,
 		.tests_ms = (unsigned)header->tests_ms };
 	struct arena *arena = arena_new();
 	struct value external = VALUE_UNDEF;
+	struct str parts[INPUT__COUNT];
 	struct bundle bundle, with_data;
 	struct diag diag = { 0 };
 
-	if (bundle_read_archive(arena, archive, &bundle, &diag) != OK ||
-	    (packed.len != 0 &&
-		value_from_msgpack(arena, packed, &unlimited, &external, &diag) != OK)) {
+	for (size_t i = 0; i < INPUT__COUNT; i++) {
+		parts[i] = str_from(next, header->lengths[i]);
+		next += parts[i].len;
+	}
+	buf_add_str(&validation.scope, parts[INPUT_SCOPE]);
+	if (bundle_read_archive(arena, parts[INPUT_ARCHIVE], &bundle, &diag) != OK ||
+	    (parts[INPUT_EXTERNAL].len != 0 &&
+		value_from_msgpack(arena, parts[INPUT_EXTERNAL], &unlimited, &external, &diag) !=
+		    OK)) {
 		validation_fail_diag(&validation, &diag);
 	} else {
 		with_data = bundle_with_external(arena, &bundle, external);
-		sandbox_limit_cpu(LIMIT_COMPILE_CPU_S);
-		run_checks(&validation, arena, &bundle, &with_data);
+		run_checks(&validation, arena, &bundle, &with_data, parts[INPUT_OUTER_LAYERS]);
 	}
 	buf_add_byte(out, (char)validation.code);
 	buf_add_byte(out, validation.scales);
 	buf_add_byte(out, validation.breaks);
+	buf_add_c(out, buf_cstr(&validation.notes));
+	buf_add_byte(out, '\0');
 	buf_add_str(out, buf_str(&validation.error));
 }
 
@@ -329,22 +611,28 @@ serve_if_sandbox(void)
 static void
 parse_result(struct validation *validation, struct str output)
 {
-	if (output.len < RESULT_SIZE) {
+	const char *notes_end = output.len <= RESULT_SIZE ?
+	    NULL :
+	    memchr(output.p + RESULT_SIZE, '\0', output.len - RESULT_SIZE);
+
+	if (notes_end == NULL) {
 		validation_fail(validation, ERR_IO, "the validation process returned no result");
 		return;
 	}
 	if (output.p[RESULT_CODE] != OK)
 		validation_fail(validation, (enum err)output.p[RESULT_CODE], "%.*s",
-		    (int)output.len - RESULT_SIZE, output.p + RESULT_SIZE);
+		    (int)(output.p + output.len - notes_end - 1), notes_end + 1);
 	validation->scales = output.p[RESULT_SCALES] != 0;
 	validation->breaks = output.p[RESULT_BREAKS] != 0;
+	buf_add_c(&validation->notes, output.p + RESULT_SIZE);
 }
 
 static void
 run_sandbox(struct validation *validation, struct str input)
 {
 	const struct sandbox_limits limits = { .wall_ms = validation->all_ms,
-		.cpu_s = TESTS_CPU_S };
+		.cpu_s = (unsigned)tests_limit_s(validation),
+		.nice = is_for_namespace(validation) ? SANDBOX_NICE_BACKGROUND : 0 };
 	struct buf output = { 0 };
 	struct sandbox sandbox;
 	struct diag diag = { 0 };
@@ -358,7 +646,7 @@ run_sandbox(struct validation *validation, struct str input)
 	if (end == SANDBOX_CPU_EXCEEDED)
 		validation_fail(validation, ERR_LIMIT,
 		    "the bundle takes longer than %d s to compile, or %d s to test",
-		    LIMIT_COMPILE_CPU_S, TESTS_CPU_S);
+		    compile_limit_s(validation), tests_limit_s(validation));
 	else if (end == SANDBOX_TIMED_OUT)
 		validation_fail(validation, ERR_LIMIT,
 		    "validation did not finish after %d s, because this controller is overloaded: "
@@ -380,14 +668,24 @@ run_sandbox(struct validation *validation, struct str input)
 void
 validate_bundle(struct validation *validation, struct str archive, struct value external)
 {
-	const struct input_header header = { validation->now_ns, validation->tests_ms,
-		archive.len };
-	struct buf input = { 0 };
+	struct input_header header = { .now_ns = validation->now_ns,
+		.tests_ms = validation->tests_ms };
+	struct buf input = { 0 }, packed = { 0 };
+	struct str parts[INPUT__COUNT];
 
-	buf_add(&input, &header, sizeof(header));
-	buf_add_str(&input, archive);
 	if (value_defined(external))
-		value_to_msgpack(external, &input);
+		value_to_msgpack(external, &packed);
+	parts[INPUT_SCOPE] = buf_str(&validation->scope);
+	parts[INPUT_ARCHIVE] = archive;
+	parts[INPUT_EXTERNAL] = buf_str(&packed);
+	parts[INPUT_OUTER_LAYERS] = buf_str(&validation->outer_layers);
+	for (size_t i = 0; i < INPUT__COUNT; i++)
+		header.lengths[i] = parts[i].len;
+	buf_add(&input, &header, sizeof(header));
+	for (size_t i = 0; i < INPUT__COUNT; i++)
+		buf_add_str(&input, parts[i]);
+	buf_fini(&packed);
+	buf_clear(&validation->notes);
 	run_sandbox(validation, buf_str(&input));
 	buf_fini(&input);
 }

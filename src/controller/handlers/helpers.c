@@ -179,6 +179,7 @@ propose_source(struct request *request, enum state_command_kind kind)
 		OK) {
 		request_fail_diag(request, &diag);
 	} else {
+		typo_check_namespace(request, SCOPE_OF(request->routing));
 		if (regional)
 			request->args = value_object_with(request->arena, request->args,
 			    value_string_c("regional"), value_bool(true));

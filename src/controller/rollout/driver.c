@@ -206,7 +206,7 @@ rollout_check_signature(struct state_view *view, struct str region, struct str s
 {
 	struct diag diag = { 0 };
 
-	if (signature_check_stored(view, region, region, sha256, NULL, &diag) == OK)
+	if (signature_check_stored(view, REGION_SCOPE(region), sha256, NULL, &diag) == OK)
 		return NULL;
 	utf8_sanitize(diag.text);
 	return arena_strdup(arena, diag.text);

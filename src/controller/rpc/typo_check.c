@@ -108,6 +108,33 @@ typo_check_region(struct request *request, struct str region, struct diag *diag)
 	return e;
 }
 
+/* Namespaces */
+
+/* The note suggests no other name, because that would reveal the namespaces of other teams. */
+void
+typo_check_namespace(struct request *request, struct scope scope)
+{
+	const enum state_table tables[] = { STATE_TABLE_TARGET, STATE_TABLE_CIRCUIT };
+	const struct state_list_query query = {
+		.region = scope.region, .space = scope.namespace, .limit = 1
+	};
+	struct state_view *view;
+	bool is_empty = true;
+	struct value rows;
+
+	if (scope_level(scope) != LEVEL_NAMESPACE ||
+	    replica_open_view(request->replica, &view, NULL) != OK)
+		return;
+	for (size_t i = 0; is_empty && i < ARRAY_LEN(tables); i++)
+		is_empty = state_list(view, tables[i], &query, request->arena, &rows, NULL) == OK &&
+		    rows.len == 0;
+	state_view_close(view);
+	if (is_empty)
+		request_add_note(request,
+		    "namespace " SCOPE_FMT " has no target or circuit yet: check the name",
+		    SCOPE_ARG(scope));
+}
+
 /* References in a spec */
 
 /* Adds a note if no registered agent can actuate the target. */

@@ -9,6 +9,10 @@
 MUST_CHECK enum err typo_check_region(struct request *request, struct str region,
     struct diag *diag);
 
+/* Adds a note if `scope` is a namespace without any target or circuit. A team may well write its
+ * rules first, so this is no error. May be called by the worker that owns the request. */
+void typo_check_namespace(struct request *request, struct scope scope);
+
 /* Adds notes to the response about probable mistakes in the `spec` of a target
  * or circuit. */
 void typo_check_object(struct request *request, enum state_table table, struct value spec);

@@ -141,6 +141,7 @@ enum err
 bundle_files_begin(struct bundle_files *files, const char *path, const char **ret_path,
     struct diag *diag)
 {
+	size_t files_max = files->files_max == 0 ? BUNDLE_FILES_MAX : files->files_max;
 	const char *error;
 	char *copy;
 
@@ -149,9 +150,8 @@ bundle_files_begin(struct bundle_files *files, const char *path, const char **re
 	error = path_error(str_from_c(path));
 	if (error != NULL)
 		return err_at(diag, ERR_REFUSED, path, 0, 0, "%s", error);
-	if (files->paths.n >= BUNDLE_FILES_MAX)
-		return err_set(diag, ERR_LIMIT, "the bundle has more than %d files",
-		    BUNDLE_FILES_MAX);
+	if (files->paths.n >= files_max)
+		return err_set(diag, ERR_LIMIT, "the bundle has more than %zu files", files_max);
 	copy = arena_strdup(files->arena, path);
 	if (map_has(&files->paths, str_from_c(copy)))
 		return err_at(diag, ERR_REFUSED, path, 0, 0, "duplicate path in the bundle");
@@ -164,12 +164,14 @@ enum err
 bundle_files_grow(struct bundle_files *files, const char *path, size_t len, size_t more,
     struct diag *diag)
 {
+	size_t bytes_max = files->bytes_max == 0 ? BUNDLE_BYTES_MAX : files->bytes_max;
+
 	if (more > BUNDLE_FILE_BYTES_MAX - len)
 		return err_at(diag, ERR_LIMIT, path, 0, 0, "the file is larger than %d bytes",
 		    BUNDLE_FILE_BYTES_MAX);
-	if (more > BUNDLE_BYTES_MAX - files->bytes)
+	if (more > bytes_max - files->bytes)
 		return err_set(diag, ERR_LIMIT,
-		    "the bundle's files are larger than %d bytes in total", BUNDLE_BYTES_MAX);
+		    "the bundle's files are larger than %zu bytes in total", bytes_max);
 	files->bytes += more;
 	return OK;
 }

@@ -32,6 +32,7 @@ struct bundle_files {
 	VEC(struct bundle_file) list; /* In the arena. */
 	struct map paths; /* All paths seen. */
 	size_t bytes;
+	size_t files_max, bytes_max; /* 0 means BUNDLE_FILES_MAX and BUNDLE_BYTES_MAX. */
 };
 
 /* Frees the memory that is not in the arena. */

@@ -45,6 +45,19 @@ bundle_extract_folder(struct str archive, const char *folder, struct buf *out, s
 	return e;
 }
 
+enum err
+bundle_check_size(struct str archive, size_t files_max, size_t bytes_max, struct diag *diag)
+{
+	struct bundle_files files = {
+		.arena = arena_new(), .files_max = files_max, .bytes_max = bytes_max
+	};
+	enum err e = bundle_unpack(&files, archive, diag);
+
+	bundle_files_fini(&files);
+	arena_free(files.arena);
+	return e;
+}
+
 bool
 bundle_archives_match(struct str a, struct str b)
 {

@@ -10,6 +10,11 @@
 MUST_CHECK enum err bundle_extract_folder(struct str archive, const char *folder, struct buf *out,
     struct diag *diag);
 
+/* Unpacks an archive under tighter limits than the usual ones, and discards the files. Returns
+ * ERR_LIMIT at a limit, and otherwise fails like bundle_read_archive(). */
+MUST_CHECK enum err bundle_check_size(struct str archive, size_t files_max, size_t bytes_max,
+    struct diag *diag);
+
 /* Returns true if both archives are readable and have the same policies, data, manifest and
  * signature. Other files, timestamps, the order and the compression do not count. */
 bool bundle_archives_match(struct str a, struct str b);

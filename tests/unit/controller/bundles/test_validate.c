@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "controller/bundles/namespace_bundle.h"
 #include "controller/bundles/validate.h"
 
 #define SCALING "package scaling\n\ndesired_replicas := 3\n"
@@ -406,4 +407,84 @@ TEST(invalid_settings_are_rejected)
 	file_put(w, "scaling.rego", SCALING);
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "no_such_setting");
+}
+
+/* Namespaces */
+
+#define FLOOR "package rules.a\n\nat_least[\"a\"] := "
+
+static enum err
+validate_in_namespace(struct env *w)
+{
+	const struct catalog empty = { 0 };
+
+	validation_fini(&w->validation);
+	validation_init(&w->validation);
+	assert_int_equal(validation_set_scope(&w->validation, scope_parse(STR("eu/shop")), &empty,
+			     (struct blob_reader){ 0 }, NULL),
+	    OK);
+	return validate(w);
+}
+
+TEST(namespace_may_have_libraries_that_its_rules_use)
+{
+	struct env *w = *state;
+
+	file_put(w, "a.rego", FLOOR "data.lib.near.size\n");
+	file_put(w, "near.rego", "package lib.near\n\nsize := 2\n\nother := data.lib.far.size\n");
+	file_put(w, "far.rego", "package lib.far\n\nsize := 3\n");
+	file_put(w, "functions.rego", "package lib.functions\n\ntwice(x) := 2 * x\n");
+	file_put(w, "default.rego",
+	    "package rules.b\n\nneeds[\"b\"] := data.regent.scaling.desired_replicas\n");
+	file_put(w, "rollout.rego", "package regent.rollout\n\ndeny contains \"no\" if false\n");
+	if (validate_in_namespace(w) != OK)
+		fail_msg("%s", buf_cstr(&w->validation.error));
+}
+
+TEST(namespace_cannot_have_a_package_that_only_tests_use)
+{
+	struct env *w = *state;
+
+	file_put(w, "a.rego", FLOOR "2\n");
+	file_put(w, "authz.rego", "package authz\n\nallow := true\n");
+	file_put(w, "authz_test.rego", "package authz_test\n\ntest_it if data.authz.allow\n");
+	assert_int_equal(validate_in_namespace(w), ERR_REFUSED);
+	expect_error(w, "authz.rego:3: no rule uses the package authz");
+}
+
+TEST(namespace_cannot_have_entry_points)
+{
+	struct env *w = *state;
+
+	file_put(w, "a.rego", FLOOR "2 if not data.circuit_breaker.open\n");
+	file_put(w, "circuit.rego", CIRCUIT);
+	assert_int_equal(validate_in_namespace(w), ERR_REFUSED);
+	expect_error(w, "circuit.rego:3: the bundle of a namespace cannot define circuit_breaker");
+	w->manifest = "{\"metadata\":{\"regent\":{\"circuit\":\"rules.a\"}}}";
+	assert_int_equal(validate_in_namespace(w), ERR_REFUSED);
+	expect_error(w, "remove metadata.regent");
+}
+
+TEST(namespace_has_a_limit_of_definitions)
+{
+	struct env *w = *state;
+	struct buf text = { 0 };
+
+	buf_add_c(&text, "package rules.a\n");
+	for (int i = 0; i <= NAMESPACE_DEFINITIONS_MAX; i++)
+		buf_printf(&text, "at_least[\"%d\"] := 2\n", i);
+	file_put(w, "a.rego", buf_move(w->arena, &text).p);
+	assert_int_equal(validate_in_namespace(w), ERR_LIMIT);
+	expect_error(w, "501 rules and functions");
+}
+
+TEST(namespace_cannot_precompute_for_long)
+{
+	struct env *w = *state;
+
+	file_put(w, "a.rego",
+	    FLOOR "count(none)\n\nall := numbers.range(1, 10000)\n\n"
+		  "none := [1 | some x in all; some y in all; x * y == -1]\n");
+	assert_int_equal(validate_in_namespace(w), ERR_LIMIT);
+	expect_error(w, "to compile");
 }
