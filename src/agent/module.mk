@@ -163,11 +163,17 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/agent_state.h \
 	src/agent/state/bundle_cache.c \
 	src/agent/state/bundle_cache.h \
+	src/agent/state/compiled_bundle.c \
+	src/agent/state/compiled_bundle.h \
 	src/agent/state/connectivity.c \
 	src/agent/state/connectivity.h \
 	src/agent/state/digest_log.h \
 	src/agent/state/input_status.c \
 	src/agent/state/input_status.h \
+	src/agent/state/layer_input.c \
+	src/agent/state/layer_input.h \
+	src/agent/state/policy_files.c \
+	src/agent/state/policy_files.h \
 	src/agent/state/row_check.c \
 	src/agent/state/row_check.h \
 	src/agent/state/row_view.c \

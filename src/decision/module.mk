@@ -153,6 +153,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/policy.h \
 	src/decision/policy/policy_cache.c \
 	src/decision/policy/policy_cache.h \
+	src/decision/policy/policy_parts.c \
+	src/decision/policy/policy_parts.h \
 	src/decision/policy/policy_result.c \
 	src/decision/policy/rollout_rules.c \
 	src/decision/policy/rule_kinds.def \

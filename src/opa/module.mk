@@ -15,6 +15,8 @@ src_opa_libbundle_la_SOURCES = \
 	src/opa/bundle/manifest.c \
 	src/opa/bundle/manifest.def \
 	src/opa/bundle/delta.c \
+	src/opa/bundle/parts.c \
+	src/opa/bundle/parts.h \
 	src/opa/bundle/roots.c \
 	src/opa/bundle/roots.h \
 	src/opa/bundle/sign.c \
@@ -47,6 +49,7 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/server/health.c \
 	src/opa/server/internal.h \
 	src/opa/server/rule_labels.c \
+	src/opa/server/layers.c \
 	src/opa/server/log_event.c \
 	src/opa/server/log_mask.c \
 	src/opa/server/opa.h \

@@ -94,9 +94,7 @@ target_ready_value(const struct managed_target *target, struct arena *arena)
 static const struct policy *
 current_policy(const struct managed_target *target)
 {
-	const struct compiled_bundle *bundle = bundle_cache_current(target->actuator->bundles);
-
-	return bundle == NULL ? NULL : bundle->policy;
+	return bundle_cache_policy(target->actuator->bundles, str_from_c(target->key));
 }
 
 int64_t

@@ -1,4 +1,4 @@
-/* The OPA REST API over the region's bundle, so that the agent can replace an
+/* The OPA REST API over the bundles of the region and of "*", so that the agent can replace an
  * OPA sidecar. Evaluations run on a worker pool.
  *
  * A new bundle is picked up lazily by the next request. The bundle and the
@@ -38,11 +38,9 @@ release_arena(void *arena)
 static struct opa_parts
 empty_parts(const struct agent_api *api)
 {
-	const struct bundle none = { .revision = "" };
 	struct arena *arena = arena_new();
-	struct opa_parts parts = opa_bundle_parts(arena, api->runtime->config->region, &none);
+	struct opa_parts parts = policy_opa_parts(arena, NULL, api->runtime->config->region);
 
-	parts.awaiting_bundle = true;
 	parts.release = release_arena;
 	parts.owner = arena;
 	return parts;
@@ -51,7 +49,7 @@ empty_parts(const struct agent_api *api)
 static void
 load_current_bundle(struct agent_api *api)
 {
-	struct compiled_bundle *current = bundle_cache_current(api->bundles);
+	struct compiled_bundle *current = bundle_cache_region(api->bundles);
 	struct opa_parts parts = current == NULL ? empty_parts(api) : current->opa_parts;
 	struct rego_errors errors = { .arena = arena_new() };
 
@@ -75,7 +73,7 @@ count_response(void *owner, const struct http_response *response)
 static struct opa *
 current_opa(struct agent_api *api)
 {
-	if (api->opa_service->served != bundle_cache_current(api->bundles))
+	if (api->opa_service->served != bundle_cache_region(api->bundles))
 		load_current_bundle(api);
 	return api->opa_service->opa;
 }

@@ -5,6 +5,8 @@
  * load of the host. Most policies need few steps, and run on the event loop. The others
  * start again on a worker, with a higher limit.
  *
+ * A layer can make no exception to a `trip` of an outer one.
+ *
  * The policy is not consulted while an operator's override is in effect. */
 #include "agent/api/internal.h"
 #include "base/scoped_name.h"
@@ -77,9 +79,13 @@ is_exception(struct check *check, struct value allow)
 static void
 eval_entry_point(struct check *check)
 {
+	const struct policy_layer *layer = policy_request_layer(check->policy->policy);
 	struct value allow = VALUE_UNDEF, deny = VALUE_UNDEF;
 	struct value reason = VALUE_UNDEF;
 
+	check->e = OK;
+	if (layer == NULL || scope_level(layer->scope) < check->admission.rule_level)
+		return;
 	check->e = eval_query(check, POLICY_ALLOW, &allow);
 	if (check->e == OK)
 		check->e = eval_query(check, POLICY_DENY, &deny);
@@ -97,11 +103,11 @@ static void
 check_run(void *data)
 {
 	struct check *check = data;
-	struct rego_eval eval = compiled_bundle_eval_options(check->policy, &check->options);
+	struct rego_eval eval = compiled_bundle_eval_options(&check->options);
 	const char *exemption = NULL;
 	struct diag diag = { 0 };
-	enum err e = policy_find_exemption(check->policy->policy, LEVEL_NAMESPACE, &eval,
-	    check->arena, &exemption, &diag);
+	enum err e = policy_find_exemption(check->policy->policy, check->admission.rule_level,
+	    &eval, check->arena, &exemption, &diag);
 
 	check->rule_error = e == OK ? NULL : arena_strdup(check->arena, diag.text);
 	if (exemption != NULL) {
@@ -235,7 +241,7 @@ check_submit(struct agent_api *api, struct arena *arena, const struct http_reque
 
 	*check = (struct check){ .api = api,
 		.arena = arena,
-		.policy = bundle_cache_current(api->bundles),
+		.policy = bundle_cache_get(api->bundles, admission->key),
 		.options = { input, now_ns, &api->checks->closing, .quick = true },
 		.admission = *admission };
 	if (request->body.len <= OPA_FAST_BODY) {
@@ -267,7 +273,7 @@ static bool
 policy_applies(const struct agent_api *api, const struct admission_result *admission,
     const struct row_circuit *row)
 {
-	return !admission->allow && bundle_cache_current(api->bundles) != NULL &&
+	return !admission->allow && bundle_cache_get(api->bundles, admission->key) != NULL &&
 	    row->mode == ROW_AUTO;
 }
 

@@ -508,13 +508,19 @@ deny_until(struct admission_result *result, const char *reason, int64_t until_ns
 	result->retry_after_ms = ms_until(until_ns, now_ns);
 }
 
-/* Returns the reason of the `trip` rule that has opened a breaker, or "". */
-static struct str
-frozen_rule(struct value frozen)
+/* Records the `trip` rule that has opened a breaker, if there is one. */
+static void
+set_rule(struct admission_result *result, struct value frozen)
 {
 	struct value rule = wire_get(frozen, "rule");
+	uint64_t level = wire_u64_or(frozen, "level", LEVEL_REGION);
 
-	return rule.tag == VALUE_STRING ? value_str(rule) : STR("");
+	result->rule = STR("");
+	result->rule_level = LEVEL_NAMESPACE;
+	if (rule.tag != VALUE_STRING)
+		return;
+	result->rule = value_str(rule);
+	result->rule_level = (enum scope_level)MIN(level, (uint64_t)LEVEL_GLOBAL);
 }
 
 struct str
@@ -531,7 +537,7 @@ apply_local_breaker(struct admission_result *result, const struct local_breaker_
 	result->allow = false;
 	result->state = local->state;
 	if (local->cause == TRIP_RATE)
-		result->rule = frozen_rule(local->frozen);
+		set_rule(result, local->frozen);
 	if (local->state == ROW_OPEN) {
 		result->reason = local->by_policy ?
 		    "the policy opened the local breaker" :
@@ -584,7 +590,7 @@ peek(const struct breakers *breakers, struct str key, const struct row_circuit *
 		}
 	}
 	if (mode == BREAKER_AUTO && (!result.allow || local.cause == TRIP_OUTAGE))
-		result.rule = frozen_rule(row->frozen);
+		set_rule(&result, row->frozen);
 	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_OBSERVE) &&
 	    local.cause != TRIP_NONE && !(local.cause == TRIP_RUN && has_own_breaker))
 		apply_local_breaker(&result, &local, now_ns);

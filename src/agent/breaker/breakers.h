@@ -47,6 +47,8 @@ struct admission_result {
 	uint32_t limit; /* The most calls that this agent's callers may have in flight; 0 = none. */
 	const char *reason; /* "" if the result needs no explanation. */
 	struct str rule; /* The reason of the `trip` that limits the calls; valid like `key`. */
+	/* The outermost level with such a `trip`. No inner layer can make an exception to it. */
+	enum scope_level rule_level;
 	uint64_t generation;
 	int64_t retry_after_ms; /* 0 if unknown. */
 	/* The normalized call settings, or undefined. Like `key`, they are

@@ -110,12 +110,11 @@ policy_allows(const struct concurrency *c)
 {
 	const struct breakers *breakers = c->breakers;
 	struct str key = str_from_c(c->key);
-	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
-	const struct policy *policy = bundle == NULL ? NULL : bundle->policy;
+	const struct policy *policy = bundle_cache_policy(breakers->bundles, key);
 	struct row_circuit row = *state_cache_circuit(breakers->cache, key);
 	struct breaker_settings settings;
 
-	if (!row.known || (bundle == NULL && bundle_cache_is_expected(breakers->bundles)))
+	if (!row.known || bundle_cache_lacks_layer(breakers->bundles, key))
 		return false;
 	row.key = key;
 	policy_breaker_settings(policy, key, row.spec.raw, &settings);

@@ -132,27 +132,32 @@ typedef void local_verdict_fn(struct breakers *breakers, struct str key, uint64_
 /* Starts the worker thread and registers the receiver of its verdicts. */
 void local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict);
 
-/* Cancels the running batch, delivers its verdicts, and stops the worker. */
+/* Cancels the running batches, delivers their verdicts, and stops the worker. */
 void local_policy_fini(struct breakers *breakers);
 
-/* Starts a batch of queries. If the previous batch is still running, returns false. */
-bool local_policy_begin(struct breakers *breakers, int64_t now_ns);
+/* Returns the batch of this tick for the namespace of the circuit `key`, or NULL if that of an
+ * earlier tick is still running. */
+struct local_batch *local_policy_batch(struct breakers *breakers, struct str key, int64_t now_ns);
 
 /* Fills `query` with the circuit's input document and call counts. The caller has set
  * its zone and breaker fields. The data lives as long as the batch. */
-void local_policy_prepare(struct breakers *breakers, struct str key, struct value spec,
+void local_policy_prepare(struct local_batch *batch, struct str key, struct value spec,
     const struct breaker_settings *settings, struct pipeline_local *query);
 
 /* Returns true if the batch's policy has circuit rules. Otherwise `*ret_reason` is a
  * static explanation. */
-bool local_policy_is_available(const struct breakers *breakers, const char **ret_reason);
+bool local_policy_is_available(const struct local_batch *batch, const char **ret_reason);
 
 /* Adds a prepared query to the batch. */
-void local_policy_enqueue(struct breakers *breakers, const struct pipeline_local *query,
+void local_policy_enqueue(struct local_batch *batch, const struct pipeline_local *query,
     uint64_t query_id);
 
-/* Submits the batch to the worker, or frees it if it is empty. */
+/* Submits the batches of this tick to the worker. Call once per second. */
 void local_policy_submit(struct breakers *breakers);
+
+/* Calls pipeline_local_allows_trip() with the circuit's policy, on the event loop. */
+bool local_policy_allows_trip(struct breakers *breakers, struct pipeline_local *query,
+    const struct breaker_settings *settings, int64_t now_ns);
 
 /* -- local_breaker.c ------------------------------------------------------ */
 

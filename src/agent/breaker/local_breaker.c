@@ -196,15 +196,18 @@ static void
 evaluate_closed(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
+	struct local_batch *batch = local_policy_batch(breakers, local->trip.key, now_ns);
 	const struct breaker_settings *s = &local->settings;
 	const char *zone = agent_zone(breakers->runtime->config), *reason;
 	struct pipeline_local query = { .breaker = { .opens = local->opens,
 					    .since_ns = local->trip.breaker.since_ns } };
 
+	if (batch == NULL)
+		return;
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
-	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s, &query);
-	if (s->error_percent == 0 && !local_policy_is_available(breakers, &reason)) {
+	local_policy_prepare(batch, str_from_c(local->key), row->spec.raw, s, &query);
+	if (s->error_percent == 0 && !local_policy_is_available(batch, &reason)) {
 		if (query.requests != 0)
 			metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS, "no_policy",
 			    NULL, 1);
@@ -213,7 +216,7 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 	} else if (query.requests != 0 &&
 	    query.requests >= (uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume)) {
 		local->query_id = ++breakers->last_query_id;
-		local_policy_enqueue(breakers, &query, local->query_id);
+		local_policy_enqueue(batch, &query, local->query_id);
 	}
 }
 
@@ -244,7 +247,6 @@ watch_windows(struct breakers *breakers, int64_t now_ns)
 void
 local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 {
-	bool can_query = local_policy_begin(breakers, now_ns);
 	struct map_entry *e;
 	size_t i = 0;
 
@@ -255,12 +257,10 @@ local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 		local_advance(breakers, local, row, now_ns);
 		if (!mode_is_local(breakers, row, now_ns))
 			local->query_id = 0;
-		else if (can_query && local->trip.breaker.state == ROW_CLOSED &&
-		    has_window(local, now_ns))
+		else if (local->trip.breaker.state == ROW_CLOSED && has_window(local, now_ns))
 			evaluate_closed(breakers, local, row, now_ns);
 	}
-	if (can_query)
-		local_policy_submit(breakers);
+	local_policy_submit(breakers);
 	watch_windows(breakers, now_ns);
 }
 

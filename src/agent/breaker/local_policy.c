@@ -1,13 +1,19 @@
 /* Batched policy evaluation for the local breakers, on a worker thread.
  *
- * Each tick submits its queries as one batch, unless the previous batch is still
- * running. Each evaluation has little fuel, so that a runaway policy costs only the
- * worker's time. A verdict carries the ID of its query, because the breaker may have
- * been reset in the meantime. */
+ * Each tick submits one batch for each namespace, unless that namespace's previous batch is still
+ * running. The batches take turns on the worker, and each evaluation has little fuel, so that a
+ * runaway policy delays only the circuits that it applies to. A verdict carries the ID of its
+ * query, because the breaker may have been reset in the meantime. */
 
 #include "agent/breaker/internal.h"
+#include "base/scoped_name.h"
 
-enum { QUEUE_MAX = 2 };
+enum {
+	QUEUE_MAX = 2, /* Per namespace, which submits one job at a time. */
+	TURN_MS = 5, /* A batch starts no further evaluation after this time on the worker. */
+	/* The time per tick that a namespace's own rules may take on the event loop. */
+	LOOP_BUDGET_MS = 10,
+};
 #define EVAL_FUEL UINT64_C(1000000) /* Steps per evaluation. */
 
 struct queued_query {
@@ -15,68 +21,75 @@ struct queued_query {
 	struct pipeline_local query;
 };
 
-struct batch {
+struct local_batch {
 	struct breakers *breakers;
+	struct str namespace;
 	struct arena *arena; /* Owned by the worker while the batch runs. */
 	struct compiled_bundle *policy; /* NULL if no bundle is loaded. */
 	struct tick tick;
-	atomic_bool cancel;
 	VEC(struct queued_query) queries;
+	size_t n_evaluated, n_delivered;
+	bool is_submitted;
 };
 
 struct local_policy {
 	local_verdict_fn *on_verdict;
 	struct net_pool *pool;
-	struct batch *batch; /* The batch that is being built or is running. */
-	bool running;
+	atomic_bool cancel;
+	struct map batches; /* By namespace: those that are being built or are running. */
+	struct map loop_ns; /* By namespace: an int64_t, the time on the event loop in this tick. */
+	struct arena *tick_arena; /* Owns the keys and values of `loop_ns`. */
 };
 
-static void
-batch_free(struct batch *batch)
+static struct str
+copy_str(struct arena *arena, struct str text)
 {
+	return str_from(arena_strndup(arena, text.p, text.len), text.len);
+}
+
+static void
+batch_free(struct local_batch *batch)
+{
+	IGNORE_RESULT(map_delete(&batch->breakers->local_policy->batches, batch->namespace));
 	compiled_bundle_unref(batch->policy);
 	arena_free(batch->arena);
 	mem_free(batch);
 }
 
-bool
-local_policy_begin(struct breakers *breakers, int64_t now_ns)
+struct local_batch *
+local_policy_batch(struct breakers *breakers, struct str key, int64_t now_ns)
 {
-	struct policy_active active = { .policy = NULL };
+	struct policy_active active = { .policy = bundle_cache_policy(breakers->bundles, key) };
 	struct local_policy *worker = breakers->local_policy;
-	struct batch *batch;
+	struct local_batch *batch = map_get(&worker->batches, scoped_name_namespace(key));
 
-	if (worker->running)
-		return false;
+	if (batch != NULL)
+		return batch->is_submitted ? NULL : batch;
 	batch = mem_zalloc(sizeof(*batch));
 	batch->breakers = breakers;
 	batch->arena = arena_new();
-	batch->policy = compiled_bundle_ref(bundle_cache_current(breakers->bundles));
-	if (batch->policy != NULL)
-		active.policy = batch->policy->policy;
+	batch->namespace = copy_str(batch->arena, scoped_name_namespace(key));
+	batch->policy = compiled_bundle_ref(bundle_cache_get(breakers->bundles, key));
 	batch->tick = tick_init(breakers->local_windows, now_ns, NS_PER_S, &active);
-	batch->tick.cancel = &batch->cancel;
+	batch->tick.cancel = &worker->cancel;
 	batch->tick.fuel = EVAL_FUEL;
-	worker->batch = batch;
-	return true;
+	IGNORE_RESULT(map_put(&worker->batches, batch->namespace, batch));
+	return batch;
 }
 
 void
-local_policy_prepare(struct breakers *breakers, struct str key, struct value spec,
+local_policy_prepare(struct local_batch *batch, struct str key, struct value spec,
     const struct breaker_settings *settings, struct pipeline_local *query)
 {
-	struct batch *batch = breakers->local_policy->batch;
-	struct arena *arena = batch->arena;
-
-	query->key = str_from(arena_strndup(arena, key.p, key.len), key.len);
-	query->spec = value_copy(arena, spec);
-	pipeline_local_read(&batch->tick, query, settings, arena);
+	query->key = copy_str(batch->arena, key);
+	query->spec = value_copy(batch->arena, spec);
+	pipeline_local_read(&batch->tick, query, settings, batch->arena);
 }
 
 bool
-local_policy_is_available(const struct breakers *breakers, const char **ret_reason)
+local_policy_is_available(const struct local_batch *batch, const char **ret_reason)
 {
-	const struct policy *policy = breakers->local_policy->batch->tick.active.policy;
+	const struct policy *policy = batch->tick.active.policy;
 
 	*ret_reason = policy == NULL ? "no bundle is loaded" :
 				       "the bundle has no rule for circuits";
@@ -86,10 +99,9 @@ local_policy_is_available(const struct breakers *breakers, const char **ret_reas
 }
 
 void
-local_policy_enqueue(struct breakers *breakers, const struct pipeline_local *query,
+local_policy_enqueue(struct local_batch *batch, const struct pipeline_local *query,
     uint64_t query_id)
 {
-	struct batch *batch = breakers->local_policy->batch;
 	struct queued_query queued = { query_id, *query };
 
 	/* Copy the input, because the metric windows change while the worker runs. */
@@ -97,15 +109,62 @@ local_policy_enqueue(struct breakers *breakers, const struct pipeline_local *que
 	avec_push(batch->arena, &batch->queries, queued);
 }
 
+/* -- Evaluation on the event loop ------------------------------------------- */
+
+static int64_t *
+loop_time(struct local_policy *worker, struct str namespace)
+{
+	int64_t *spent_ns = map_get(&worker->loop_ns, namespace);
+
+	if (spent_ns == NULL) {
+		spent_ns = arena_zalloc(worker->tick_arena, sizeof(*spent_ns));
+		IGNORE_RESULT(map_put(&worker->loop_ns, copy_str(worker->tick_arena, namespace),
+		    spent_ns));
+	}
+	return spent_ns;
+}
+
+/* Returns the policy of the circuit, without the layer of its namespace. */
+static const struct policy *
+outer_policy(const struct breakers *breakers)
+{
+	const struct compiled_bundle *region = bundle_cache_region(breakers->bundles);
+
+	return region == NULL ? NULL : region->policy;
+}
+
+bool
+local_policy_allows_trip(struct breakers *breakers, struct pipeline_local *query,
+    const struct breaker_settings *settings, int64_t now_ns)
+{
+	int64_t *spent_ns = loop_time(breakers->local_policy, scoped_name_namespace(query->key));
+	/* A team with many failing circuits could otherwise keep the event loop busy. Its rules
+	 * still run on the worker. */
+	const struct policy *policy = *spent_ns < LOOP_BUDGET_MS * NS_PER_MS ?
+	    bundle_cache_policy(breakers->bundles, query->key) :
+	    outer_policy(breakers);
+	int64_t started_ns = clock_mono_ns();
+	struct arena *arena = arena_new();
+	bool allows = pipeline_local_allows_trip(policy, query, settings, now_ns, arena);
+
+	arena_free(arena);
+	*spent_ns += clock_mono_ns() - started_ns;
+	return allows;
+}
+
 /* -- Worker thread ---------------------------------------------------------- */
 
 static void
 batch_run(void *data)
 {
-	struct batch *batch = data;
+	struct local_batch *batch = data;
+	int64_t end_ns = clock_mono_ns() + TURN_MS * NS_PER_MS;
 
-	for (size_t i = 0; i < batch->queries.n; i++)
-		pipeline_local_evaluate(&batch->tick, &batch->queries.items[i].query, batch->arena);
+	do {
+		struct queued_query *queued = &batch->queries.items[batch->n_evaluated++];
+
+		pipeline_local_evaluate(&batch->tick, &queued->query, batch->arena);
+	} while (batch->n_evaluated < batch->queries.n && clock_mono_ns() < end_ns);
 }
 
 /* -- Verdicts --------------------------------------------------------------- */
@@ -118,39 +177,52 @@ verdict_label(const struct pipeline_local *query)
 	return tick_failure_name(query->failure);
 }
 
+static void batch_done(void *data);
+
+/* Queues the batch's next turn, or frees it if nothing is left or the worker is stopping. */
+static void
+batch_continue(struct local_batch *batch)
+{
+	if (batch->n_evaluated == batch->queries.n ||
+	    net_pool_submit_for(batch->breakers->local_policy->pool, batch->namespace, batch_run,
+		batch_done, batch) != OK)
+		batch_free(batch);
+}
+
 static void
 batch_done(void *data)
 {
-	struct batch *batch = data;
+	struct local_batch *batch = data;
 	struct breakers *breakers = batch->breakers;
 
-	breakers->local_policy->running = false;
-	breakers->local_policy->batch = NULL;
-	for (size_t i = 0; i < batch->queries.n; i++) {
-		const struct queued_query *queued = &batch->queries.items[i];
+	while (batch->n_delivered < batch->n_evaluated) {
+		const struct queued_query *queued = &batch->queries.items[batch->n_delivered++];
 
 		metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS,
 		    verdict_label(&queued->query), NULL, 1);
 		breakers->local_policy->on_verdict(breakers, queued->query.key, queued->id,
 		    &queued->query, batch->tick.tick_ns);
 	}
-	batch_free(batch);
+	batch_continue(batch);
 }
 
 void
 local_policy_submit(struct breakers *breakers)
 {
 	struct local_policy *worker = breakers->local_policy;
-	struct batch *batch = worker->batch;
+	struct map_entry *entry;
 
-	if (batch->queries.n == 0) {
-		worker->batch = NULL;
-		batch_free(batch);
-		return;
+	for (size_t i = 0; (entry = map_next(&worker->batches, &i)) != NULL;) {
+		struct local_batch *batch = entry->data;
+
+		if (batch->is_submitted)
+			continue;
+		batch->is_submitted = true;
+		batch->tick.windows = NULL;
+		batch_continue(batch);
 	}
-	batch->tick.windows = NULL;
-	worker->running = true;
-	MUST(net_pool_submit(worker->pool, batch_run, batch_done, batch) == OK);
+	map_fini(&worker->loop_ns);
+	arena_reset(worker->tick_arena);
 }
 
 /* -- Life cycle ------------------------------------------------------------- */
@@ -160,6 +232,7 @@ local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict)
 {
 	breakers->local_policy = mem_zalloc(sizeof(*breakers->local_policy));
 	breakers->local_policy->on_verdict = on_verdict;
+	breakers->local_policy->tick_arena = arena_new();
 	breakers->local_policy->pool = net_pool_new(breakers->runtime->loop, 1, QUEUE_MAX);
 }
 
@@ -170,9 +243,11 @@ local_policy_fini(struct breakers *breakers)
 
 	if (worker == NULL)
 		return;
-	if (worker->running)
-		atomic_store(&worker->batch->cancel, true);
+	atomic_store(&worker->cancel, true);
 	net_pool_close(worker->pool); /* Delivers pending verdicts before it returns. */
+	map_fini(&worker->batches);
+	map_fini(&worker->loop_ns);
+	arena_free(worker->tick_arena);
 	mem_free(worker);
 	breakers->local_policy = NULL;
 }

@@ -116,22 +116,15 @@ local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
 	local->frozen = value_copy(local->arena, query->input);
 	local->source = query->source;
 	if (query->source == VERDICT_RULE)
-		local->frozen = value_object_with(local->arena, local->frozen,
-		    value_string_c("rule"),
-		    value_string_c(arena_strdup(local->arena, query->rule)));
+		local->frozen = value_merge(local->arena, local->frozen,
+		    OBJECT(local->arena,
+			{ "rule", value_string_c(arena_strdup(local->arena, query->rule)) },
+			{ "level", value_int(query->rule_level) }));
 	trip_open_by_rate(&local->trip, &local->settings, now_ns);
 	on_transition(breakers, local, &before, reason);
 }
 
 /* -- Settings --------------------------------------------------------------- */
-
-static const struct policy *
-current_policy(const struct breakers *breakers)
-{
-	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
-
-	return bundle == NULL ? NULL : bundle->policy;
-}
 
 static struct pipeline_local
 build_query(const struct breakers *breakers, const struct local_breaker *local)
@@ -150,29 +143,26 @@ build_query(const struct breakers *breakers, const struct local_breaker *local)
 static void
 tune(const struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
 {
-	local->trip.settings = pipeline_local_trip_settings(current_policy(breakers),
+	local->trip.settings = pipeline_local_trip_settings(bundle_cache_policy(breakers->bundles,
+								local->trip.key),
 	    build_query(breakers, local), &local->settings, now_ns);
 }
 
 /* Returns true if the policy lets the agent trip after `failed` more failures. A bundle that is
  * not loaded yet might forbid that, so the built-in policy does not stand in for it. */
 static bool
-policy_agrees(const struct breakers *breakers, struct local_breaker *local, uint64_t failed,
+policy_agrees(struct breakers *breakers, struct local_breaker *local, uint64_t failed,
     int64_t now_ns)
 {
 	struct pipeline_local query = build_query(breakers, local);
-	struct arena *arena;
 	bool agrees;
 
 	query.errors = local->trip.backoff.run + failed;
 	if (query.errors < local->trip.settings.failures ||
 	    llabs(now_ns - local->refused_ns) < POLICY_PAUSE_MS * NS_PER_MS ||
-	    (current_policy(breakers) == NULL && bundle_cache_is_expected(breakers->bundles)))
+	    bundle_cache_lacks_layer(breakers->bundles, local->trip.key))
 		return false;
-	arena = arena_new();
-	agrees = pipeline_local_allows_trip(current_policy(breakers), &query, &local->settings,
-	    now_ns, arena);
-	arena_free(arena);
+	agrees = local_policy_allows_trip(breakers, &query, &local->settings, now_ns);
 	if (!agrees)
 		local->refused_ns = now_ns;
 	return agrees;
@@ -185,7 +175,8 @@ read_settings(const struct breakers *breakers, struct local_breaker *local,
 	const struct breaker_settings old = local->settings;
 	struct breaker_settings *new = &local->settings;
 
-	policy_breaker_settings(current_policy(breakers), local->trip.key, row->spec.raw, new);
+	policy_breaker_settings(bundle_cache_policy(breakers->bundles, local->trip.key),
+	    local->trip.key, row->spec.raw, new);
 	if (new->trip_failures != old.trip_failures || new->open_ms != old.open_ms ||
 	    new->consecutive_failures != old.consecutive_failures ||
 	    new->stated_open_ms != old.stated_open_ms || new->max_open_ms != old.max_open_ms)

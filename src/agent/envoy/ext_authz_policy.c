@@ -33,7 +33,7 @@ authz_eval_open(struct envoy *envoy)
 bool
 authz_eval_is_ready(const struct envoy *envoy)
 {
-	return !is_enabled(envoy) || bundle_cache_current(envoy->bundles) != NULL;
+	return !is_enabled(envoy) || compiled_bundle_is_ready(bundle_cache_region(envoy->bundles));
 }
 
 struct authz_eval *
@@ -241,7 +241,7 @@ authz_eval_start(struct authz_eval *eval, int64_t deadline_ns)
 		    &eval->ruling);
 		return false;
 	}
-	eval->policy = compiled_bundle_ref(bundle_cache_current(envoy->bundles));
+	eval->policy = compiled_bundle_ref(bundle_cache_region(envoy->bundles));
 	eval->logger = agent_opa_decision_logger(envoy->api);
 	eval->now_ns = clock_wall_ns();
 	if (try_inline(eval)) {

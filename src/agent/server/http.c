@@ -242,8 +242,8 @@ serve_health(void *owner, const struct http_request *request, struct http_respon
 
 	/* OPA clients use these parameters to wait for a bundle. */
 	if (opa_is_health_query(request)) {
-		opa_serve_health(request, bundle_cache_current(listeners->bundles) != NULL,
-		    response);
+		opa_serve_health(request,
+		    compiled_bundle_is_ready(bundle_cache_region(listeners->bundles)), response);
 		agent_response_count(listeners->runtime->metrics, response);
 		return;
 	}
@@ -257,7 +257,7 @@ serve_health(void *owner, const struct http_request *request, struct http_respon
 		{ "region", value_string_c(listeners->runtime->config->region) },
 		{ "feed", agent_sync_status(listeners->sync, arena) },
 		{ "node", agent_sync_node_status(listeners->sync, arena) },
-		{ "policy", bundle_cache_status(listeners->bundles, arena) }));
+		{ "policy", bundle_cache_status(listeners->bundles, request->namespace, arena) }));
 	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }

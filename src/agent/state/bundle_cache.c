@@ -1,47 +1,36 @@
-/* Content-addressed download, storage and compilation of the region's bundle
- * and its data.external documents.
+/* Keeps each layer of the policy at the latest version that can be loaded.
  *
- * Each file is identified by its SHA-256 digest. It is read from the data
- * directory, or else downloaded in chunks from the controller. A worker
- * verifies the files and compiles them together. The last known good bundle
- * stays active until a new set is complete and compiles. The set is stored only
- * then, so that a stalled disk delays no change of policy.
+ * A layer is loaded on its own: its missing files are downloaded (policy_files.h), and a worker
+ * compiles it. Its last known good version stays in use until that succeeds, whatever happens to
+ * the other layers. Outer layers go first, and the namespaces take turns, one chunk or one
+ * compilation at a time. The event loop then combines the layers of each namespace.
  *
- * Documents above POLICY_EXTERNAL_MAX bytes are not downloaded. The policy
- * could return anything without them, so it is then not evaluated at all and
- * the circuits decide alone. */
-#include <dirent.h>
-#include <stdio.h>
-#include <stdlib.h>
-
+ * While the worker runs, it owns the policy cache, and no layer or complete file changes. */
 #include "agent/state/bundle_cache.h"
+
+#include "agent/state/layer_input.h"
 #include "agent/state/unknown_parts.h"
+#include "api/row/summary.h"
+#include "decision/policy/policy_cache.h"
 
 enum {
 	POLICY_QUEUE = 4,
-	POLICY_FILES_MAX = 1 + 256, /* One bundle and its documents. */
-	ERROR_MAX = 512, /* Bytes of an error message. */
-	EVAL_MEMORY_MAX = 16 << 20, /* Bytes per evaluation. */
-};
-#define EVAL_FUEL UINT64_C(1000000)
-
-/* A bundle archive or a document. */
-struct file {
-	char sha256[SHA256_HEX_SIZE];
-	char *path; /* A document's path below data.external; NULL for the bundle. */
-	uint64_t size; /* Expected size of a document. */
-	struct buf bytes; /* The content received so far. */
-	bool missing; /* The file must be downloaded. */
-	bool fetched; /* The file was downloaded and must be stored. */
-	bool stored; /* The data directory should have the file. */
+	ERROR_MAX = 512, /* Bytes of a layer's error. */
 };
 
-/* The files that are compiled together. */
-struct file_set {
-	char id[SHA256_HEX_SIZE]; /* Hash of all digests and paths. */
-	struct file *files; /* The bundle, then the documents sorted by path. */
-	size_t n;
-	uint64_t external; /* Total size of the documents in bytes. */
+struct cached_layer {
+	char *name; /* "*", "eu" or "eu/shop". */
+	enum scope_level level;
+	struct layer_input *loaded; /* The last known good version, or NULL. */
+	struct policy *policy; /* That version, without any other layer. */
+	struct compiled_bundle *combined; /* For a loaded namespace: with the outer layers. */
+	struct layer_input *wanted; /* The latest version, unless it is the loaded one. */
+	char *rejection; /* Why `wanted` can never be loaded, or NULL. */
+	/* The scope is known to have had no bundle, which then counts as its last good version. */
+	bool was_absent;
+	bool is_listed; /* The current refresh has found its bundle. */
+	bool is_logged; /* The log has its error. */
+	uint64_t turn; /* When it last got a chunk or the worker. */
 };
 
 struct bundle_cache {
@@ -50,637 +39,647 @@ struct bundle_cache {
 	bundle_fetch_fn *fetch; /* NULL while there is no subscription. */
 	void *fetch_arg;
 	struct net_pool *pool; /* One thread that reads, verifies and compiles. */
-	struct file_writer *writer; /* NULL without a data directory. */
-	struct map stored; /* Owns the paths of the files that are stored or queued. */
-	struct compiled_bundle *current; /* The last known good bundle, or NULL. */
-	/* ID of the file set to load; "" if there is no bundle. */
-	char wanted[SHA256_HEX_SIZE];
-	char tried[SHA256_HEX_SIZE]; /* ID of the last file set that was loaded or rejected. */
-	struct file_set *files; /* The wanted files, unless a job owns them. */
-	bool busy; /* A job is running. */
-	char error[ERROR_MAX]; /* Why the last file set was rejected, or "". */
-	char bundle[SHA256_HEX_SIZE]; /* Digest of the current bundle. */
-	uint64_t external; /* Bytes of its documents. */
-	size_t documents;
+	struct policy_cache *policies;
+	struct policy_files files;
+	struct map
+	    layers; /* By name. Those of "*" and of the region always exist, and come first. */
+	struct cached_layer *global, *regional;
+	struct compiled_bundle *region; /* NULL unless one of those two is loaded. */
+	/* What the last refresh has seen. */
+	uint64_t policy_changes, namespaces_hash;
+	bool has_namespace_bundles;
+	bool is_busy; /* The worker is running. */
+	bool needs_refresh; /* The state has changed meanwhile. */
+	bool is_closing;
+	uint64_t n_turns;
+	char *error; /* For bundle_cache_error(). */
 };
 
-/* -- File sets -------------------------------------------------------------- */
+static struct cached_layer *
+next_layer(const struct bundle_cache *cache, size_t *i)
+{
+	const struct map_entry *entry = map_next(&cache->layers, i);
+
+	return entry == NULL ? NULL : entry->data;
+}
+
+static struct cached_layer *
+add_layer(struct bundle_cache *cache, struct str name)
+{
+	struct cached_layer *layer = mem_zalloc(sizeof(*layer));
+
+	layer->name = mem_memdup0(name.p, name.len);
+	layer->level = scope_level(scope_parse(name));
+	IGNORE_RESULT(map_put(&cache->layers, str_from_c(layer->name), layer));
+	return layer;
+}
+
+/* Takes `input`, which may be NULL. */
+static void
+set_wanted(struct cached_layer *layer, struct layer_input *input)
+{
+	layer_input_free(layer->wanted);
+	layer->wanted = input;
+	mem_free(layer->rejection);
+	layer->rejection = NULL;
+	layer->is_logged = false;
+}
 
 static void
-file_set_free(struct file_set *set)
+unload(struct cached_layer *layer)
 {
-	size_t i;
-
-	if (set == NULL)
-		return;
-	for (i = 0; i < set->n; i++) {
-		mem_free(set->files[i].path);
-		buf_fini(&set->files[i].bytes);
-	}
-	mem_free(set->files);
-	mem_free(set);
-}
-
-static int
-compare_paths(const void *a, const void *b)
-{
-	return strcmp(((const struct file *)a)->path, ((const struct file *)b)->path);
+	compiled_bundle_unref(layer->combined);
+	policy_free(layer->policy);
+	layer_input_free(layer->loaded);
+	layer->combined = NULL;
+	layer->policy = NULL;
+	layer->loaded = NULL;
 }
 
 static void
-file_set_add(struct file_set *set, struct str path, struct value row)
+remove_layer(struct bundle_cache *cache, struct cached_layer *layer)
 {
-	struct file *file = &set->files[set->n];
-	struct row_document document; /* A bundle row has the same fields. */
-	struct str sha256;
-	size_t i;
-
-	row_document_read(row, &document);
-	sha256 = document.sha256;
-	for (i = 0; i < sha256.len; i++)
-		if (strchr("0123456789abcdef", sha256.p[i]) == NULL)
-			return; /* The digest becomes part of a file name. */
-	if (sha256.len != SHA256_HEX_SIZE - 1 || set->n == POLICY_FILES_MAX)
-		return;
-	memcpy(file->sha256, sha256.p, sha256.len);
-	if (path.len != 0) {
-		file->path = mem_memdup0(path.p, path.len);
-		file->size = document.size;
-		set->external += MIN(file->size, UINT64_MAX - set->external);
-	}
-	set->n++;
+	IGNORE_RESULT(map_delete(&cache->layers, str_from_c(layer->name)));
+	set_wanted(layer, NULL);
+	unload(layer);
+	mem_free(layer->name);
+	mem_free(layer);
 }
 
-/* Returns the files that the state cache names, or NULL if there is no bundle. */
-static struct file_set *
-file_set_from_state(const struct bundle_cache *cache)
+/* Returns true if the scope has a bundle, and the agent has no earlier state to enforce. */
+static bool
+is_lacking(const struct cached_layer *layer)
 {
-	struct file_set *set = mem_zalloc(sizeof(*set));
-	struct value row = state_cache_get(cache->state_cache, "bundle",
-	    str_from_c(cache->runtime->config->region));
-	struct buf text = { 0 };
-	struct str path;
-	size_t i;
+	return layer != NULL && layer->wanted != NULL && layer->loaded == NULL &&
+	    !layer->was_absent;
+}
 
-	set->files = mem_calloc(POLICY_FILES_MAX, sizeof(*set->files));
-	file_set_add(set, STR(""), row);
-	if (set->n == 0) {
-		file_set_free(set);
+/* Returns "eu/shop" for the key "eu/shop/circuit/db", borrowed from it. */
+static struct str
+namespace_name(struct str key)
+{
+	struct scope scope = scope_parse(key);
+
+	return str_from(key.p, MIN(key.len, scope.region.len + 1 + scope.namespace.len));
+}
+
+/* -- Combining the layers --------------------------------------------------- */
+
+static enum err
+read_nothing(void *data, struct str sha256, struct buf *out, struct diag *diag)
+{
+	UNUSED(data);
+	UNUSED(sha256);
+	UNUSED(out);
+	return err_set(diag, ERR_NOTFOUND, "the agent has not loaded the bundle yet");
+}
+
+/* Returns a policy whose only layer has an error, or NULL unless `layer` is lacking. That keeps the
+ * entry points of "*" from standing in for those of a region. */
+static struct policy *
+placeholder(const struct cached_layer *layer)
+{
+	struct policy_cache *empty;
+	struct policy *policy;
+
+	if (!is_lacking(layer))
 		return NULL;
-	}
-	for (i = 0; state_cache_next(cache->state_cache, "data", &i, &path, &row);)
-		file_set_add(set, path, row);
-	qsort(set->files + 1, set->n - 1, sizeof(*set->files), compare_paths);
-	for (i = 0; i < set->n; i++)
-		buf_printf(&text, "%s %s\n", set->files[i].sha256,
-		    i == 0 ? "" : set->files[i].path);
-	sha256_hex(text.data, text.len, set->id);
-	buf_fini(&text);
-	return set;
+	empty = policy_cache_new();
+	policy = policy_cache_get(empty, &layer->wanted->catalog,
+	    scope_parse(str_from_c(layer->name)), (struct blob_reader){ read_nothing, NULL });
+	policy_cache_free(empty);
+	return policy;
 }
 
-/* Moves content from an old file set to a new one, so that unchanged files are
- * not downloaded again. */
+/* Returns the policy of the region, or of `namespace` unless that is NULL. */
+static struct policy *
+compose(const struct bundle_cache *cache, const struct cached_layer *namespace)
+{
+	struct policy *no_global = placeholder(cache->global);
+	struct policy *no_regional = placeholder(cache->regional);
+	const struct policy *const parts[SCOPE_LEVELS] = {
+		[LEVEL_GLOBAL] = no_global != NULL ? no_global : cache->global->policy,
+		[LEVEL_REGION] = no_regional != NULL ? no_regional : cache->regional->policy,
+		[LEVEL_NAMESPACE] = namespace == NULL ? NULL : namespace->policy,
+	};
+	struct policy *policy = policy_compose(parts);
+
+	policy_free(no_global);
+	policy_free(no_regional);
+	return policy;
+}
+
 static void
-file_set_inherit(struct file_set *set, struct file_set *old)
+combine_namespace(struct bundle_cache *cache, struct cached_layer *layer)
 {
-	size_t i, k;
-
-	if (set == NULL || old == NULL)
-		return;
-	for (i = 0; i < set->n; i++)
-		for (k = 0; k < old->n && set->files[i].bytes.len == 0; k++) {
-			struct file *file = &set->files[i];
-			struct file *from = &old->files[k];
-
-			if (strcmp(from->sha256, file->sha256) != 0)
-				continue;
-			file->bytes = from->bytes;
-			file->missing = from->missing;
-			file->fetched = from->fetched;
-			from->bytes = (struct buf){ 0 };
-		}
+	compiled_bundle_unref(layer->combined);
+	layer->combined = compiled_bundle_for_namespace(compose(cache, layer), cache->region);
 }
 
-/* Returns the next file to download, or NULL. */
-static struct file *
-file_set_next_missing(const struct file_set *set)
+/* Combines all layers again, after an outer one has changed. */
+static void
+combine_all(struct bundle_cache *cache)
 {
-	size_t i;
+	struct cached_layer *layer;
 
-	for (i = 0; i < set->n; i++)
-		if (set->files[i].missing)
-			return &set->files[i];
+	compiled_bundle_unref(cache->region);
+	cache->region = NULL;
+	if (cache->global->loaded != NULL || cache->regional->loaded != NULL)
+		cache->region = compiled_bundle_for_region(compose(cache, NULL),
+		    cache->runtime->config);
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;)
+		if (layer->level == LEVEL_NAMESPACE && layer->loaded != NULL)
+			combine_namespace(cache, layer);
+}
+
+/* -- Reports ---------------------------------------------------------------- */
+
+/* Returns why the layer's latest version is not loaded, in `arena`, or NULL if nothing fails. */
+static const char *
+layer_error(const struct cached_layer *layer, struct arena *arena)
+{
+	if (layer->rejection != NULL)
+		return arena_strdup(arena, layer->rejection);
+	for (size_t i = 0; layer->wanted != NULL && i < layer->wanted->files.n; i++) {
+		const struct policy_file *file = layer->wanted->files.items[i];
+
+		if (policy_file_error(file) != NULL)
+			return arena_printf(arena, "cannot download the %s %.12s: %.*s",
+			    file->kind == POLICY_FILE_BUNDLE ? "bundle" : "document", file->sha256,
+			    ERROR_MAX, policy_file_error(file));
+	}
 	return NULL;
 }
 
-/* Appends DIRECTORY/bundle-DIGEST or DIRECTORY/data-DIGEST. Returns false if
- * there is no data directory. */
-static bool
-stored_path(const char *directory, const struct file *file, struct buf *path)
+/* Returns the bytes of the documents that are loaded, each of which counts once. */
+static uint64_t
+external_bytes(const struct bundle_cache *cache)
 {
-	if (directory[0] == '\0')
+	const struct map_entry *entry;
+	uint64_t sum = 0;
+
+	for (size_t i = 0; (entry = map_next(&cache->files.by_path, &i)) != NULL;) {
+		const struct policy_file *file = entry->data;
+
+		if (file->n_compiled != 0)
+			sum += file->size;
+	}
+	return sum;
+}
+
+/* Updates the log, the metrics and the error. */
+static void
+report(struct bundle_cache *cache)
+{
+	struct metrics *metrics = cache->runtime->metrics;
+	struct arena *arena = arena_new();
+	const char *first_name = NULL, *first_error = NULL;
+	struct cached_layer *layer;
+	size_t n_failing = 0;
+
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
+		const char *error = layer_error(layer, arena);
+
+		if (error == NULL)
+			continue;
+		if (!layer->is_logged)
+			log_warn("cannot load policy, keeping the last good one: scope=%s error=%s",
+			    layer->name, error);
+		layer->is_logged = true;
+		if (n_failing++ == 0) {
+			first_name = layer->name;
+			first_error = error;
+		}
+	}
+	if (n_failing > 1)
+		first_name = arena_printf(arena, "%s (one of %zu scopes)", first_name, n_failing);
+	mem_free(cache->error);
+	cache->error = NULL;
+	if (n_failing != 0)
+		cache->error = mem_strdup(arena_printf(arena, "%s: %s", first_name, first_error));
+	metric_set(metrics, METRIC_POLICY_UNSUPPORTED, NULL, NULL, n_failing != 0);
+	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL, (double)external_bytes(cache));
+	arena_free(arena);
+}
+
+static struct value
+layer_status(const struct cached_layer *layer, const char *error, struct arena *arena)
+{
+	const struct layer_input *loaded = layer->loaded;
+	struct value status = OBJECT(arena,
+	    { "scope", value_string_c(arena_strdup(arena, layer->name)) },
+	    { "current", value_bool(layer->wanted == NULL) },
+	    { "reason", error == NULL ? VALUE_UNDEF : value_string_c(error) });
+
+	if (loaded == NULL)
+		return status;
+	return value_merge(arena, status,
+	    OBJECT(arena, { "version", wire_u64(arena, loaded->catalog.bundles.items[0].version) },
+		{ "bundle", value_string_c(arena_strdup(arena, loaded->files.items[0]->sha256)) },
+		{ "documents", wire_u64(arena, loaded->files.n - 1) },
+		{ "external_bytes", wire_u64(arena, loaded->external_bytes) }));
+}
+
+static bool
+is_visible(const struct cached_layer *layer, struct str namespace)
+{
+	if (layer->loaded == NULL && layer->wanted == NULL)
 		return false;
-	buf_printf(path, "%s/%s-%s", directory, file->path == NULL ? "bundle" : "data",
-	    file->sha256);
-	return true;
+	return namespace.len == 0 || layer->level != LEVEL_NAMESPACE ||
+	    str_eq(scope_parse(str_from_c(layer->name)).namespace, namespace);
+}
+
+struct value
+bundle_cache_status(const struct bundle_cache *cache, struct str namespace, struct arena *arena)
+{
+	bool is_ready = true, is_current = !cache->needs_refresh;
+	struct value reason = VALUE_UNDEF;
+	VEC(struct value) layers = { 0 };
+	const struct cached_layer *layer;
+	size_t n_loaded = 0;
+
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
+		const char *error = layer_error(layer, arena);
+
+		if (!is_visible(layer, namespace))
+			continue;
+		/* A compiler's error can quote the source of an outer bundle. */
+		if (error != NULL && namespace.len != 0 && layer->level != LEVEL_NAMESPACE)
+			error = "the latest version cannot be loaded";
+		n_loaded += layer->loaded != NULL;
+		is_ready &= !is_lacking(layer);
+		is_current &= layer->wanted == NULL;
+		if (error != NULL && !value_defined(reason))
+			reason = value_string_c(arena_printf(arena, "%s: %s", layer->name, error));
+		avec_push(arena, &layers, layer_status(layer, error, arena));
+	}
+	return OBJECT(arena, { "ready", value_bool(n_loaded != 0 && is_ready) },
+	    { "current", value_bool(n_loaded != 0 && is_current) }, { "reason", reason },
+	    { "layers", value_array(layers.items, layers.n) });
+}
+
+const char *
+bundle_cache_error(const struct bundle_cache *cache)
+{
+	return cache->error;
 }
 
 /* -- Compilation ------------------------------------------------------------ */
 
-struct compiled_bundle *
-compiled_bundle_ref(struct compiled_bundle *compiled)
-{
-	if (compiled != NULL)
-		atomic_fetch_add(&compiled->refs, 1);
-	return compiled;
-}
-
-void
-compiled_bundle_unref(struct compiled_bundle *compiled)
-{
-	size_t i;
-
-	if (compiled == NULL || atomic_fetch_sub(&compiled->refs, 1) != 1)
-		return;
-	for (i = 0; i < POLICY_QUERY__COUNT; i++)
-		rego_query_free(compiled->queries[i]);
-	policy_free(compiled->policy);
-	arena_free(compiled->arena);
-	mem_free(compiled);
-}
-
-struct rego_eval
-compiled_bundle_eval_options(const struct compiled_bundle *compiled,
-    const struct policy_eval_options *options)
-{
-	return (struct rego_eval){ .input = options->input,
-		.data = policy_data(compiled->policy),
-		.precomputed = policy_precomputed(compiled->policy),
-		.now_ns = options->now_ns,
-		.seed = (uint64_t)options->now_ns,
-		.limits = { .fuel = options->quick ? OPA_FAST_FUEL : EVAL_FUEL,
-		    .memory = options->quick ? OPA_FAST_MEMORY : EVAL_MEMORY_MAX },
-		.cancel = options->cancel };
-}
-
-enum err
-compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query query,
-    const struct policy_eval_options *options, struct arena *arena, struct value *ret,
-    struct diag *diag)
-{
-	const struct rego_eval eval = compiled_bundle_eval_options(compiled, options);
-	struct rego_errors errors = { .arena = arena };
-	enum err e = rego_eval_value(compiled->queries[query], &eval, arena, ret, &errors);
-	struct buf text = { 0 };
-
-	if (e != OK && diag != NULL) {
-		rego_errors_format(&errors, &text);
-		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&text)));
-		buf_fini(&text);
-	}
-	return e;
-}
-
-static const char *const query_names[] = {
-	[POLICY_ALLOW] = "allow",
-	[POLICY_DENY] = "deny",
-	[POLICY_REASON] = "reason",
-};
-
-/* Converts a path such as "envoy/authz/allow" to data["envoy"]["authz"]["allow"]. */
-static void
-path_to_query(const char *path, struct buf *out)
-{
-	buf_add_c(out, "data");
-	while (*path != '\0') {
-		size_t len = strcspn(path, "/");
-
-		buf_add_byte(out, '[');
-		value_to_json(value_string(str_from(path, len)), JSON_COMPACT, out);
-		buf_add_byte(out, ']');
-		path += len + (path[len] == '/');
-	}
-}
-
-static enum err
-prepare(struct compiled_bundle *compiled, const struct bundle *bundle, const char *decision,
-    struct rego_errors *errors, struct diag *diag)
-{
-	const struct rego_options options = { 0 };
-	size_t i;
-	enum err e = policy_new(bundle, &compiled->policy, errors, diag);
-
-	for (i = 0; e == OK && i < POLICY_QUERY__COUNT; i++) {
-		struct buf text = { 0 };
-
-		if (i != POLICY_AUTHZ)
-			buf_printf(&text, "%s.%s", bundle->request, query_names[i]);
-		else if (decision != NULL && decision[0] != '\0')
-			path_to_query(decision, &text);
-		else
-			continue;
-		e = rego_prepare(policy_rego(compiled->policy), buf_str(&text), &options,
-		    &compiled->queries[i], errors);
-		buf_fini(&text);
-	}
-	return e;
-}
-
-/* Adds the documents to the bundle as data.external. */
-static enum err
-add_external_documents(struct arena *arena, const struct file_set *set, struct bundle *bundle,
-    struct diag *diag)
-{
-	struct value all = value_object_from(NULL, 0), value;
-	enum err e = OK;
-	size_t i;
-
-	for (i = 1; e == OK && i < set->n; i++) {
-		const struct file *file = &set->files[i];
-
-		e = value_from_json(arena, buf_str(&file->bytes), NULL, &value, diag);
-		if (e == OK)
-			all = value_merge(arena, all,
-			    value_nest(arena, str_from_c(file->path), value));
-		else
-			err_at(diag, e, file->path, 0, 0, "invalid JSON");
-	}
-	if (e == OK)
-		*bundle = bundle_with_external(arena, bundle, all);
-	return e;
-}
-
-static enum err
-compile(const struct agent_config *config, const struct file_set *set, struct compiled_bundle **ret,
-    struct diag *diag)
-{
-	struct compiled_bundle *compiled = mem_zalloc(sizeof(*compiled));
-	struct arena *arena = arena_new(); /* Backs the parsed bundle. */
-	struct rego_errors errors = { .arena = arena };
-	struct bundle bundle = { 0 };
-	struct buf text = { 0 };
-	enum err e = bundle_read_archive(arena, buf_str(&set->files[0].bytes), &bundle, diag);
-
-	atomic_init(&compiled->refs, 1);
-	compiled->arena = arena_new();
-	if (e == OK) {
-		bundle.data = unknown_bundle_settings_drop(bundle.data, arena);
-		e = add_external_documents(arena, set, &bundle, diag);
-	}
-	if (e == OK)
-		e = prepare(compiled, &bundle, config->authz_decision, &errors, diag);
-	if (errors.list.n != 0) {
-		rego_errors_format(&errors, &text);
-		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&text)));
-	}
-	if (e == OK) {
-		compiled->opa_parts = opa_bundle_parts(compiled->arena, config->region, &bundle);
-		compiled->opa_parts.policy = policy_rego(compiled->policy);
-		compiled->opa_parts.precomputed = policy_precomputed(compiled->policy);
-		compiled->opa_parts.data = policy_data(compiled->policy);
-		*ret = compiled;
-	} else {
-		compiled_bundle_unref(compiled);
-	}
-	buf_fini(&text);
-	arena_free(arena);
-	return e;
-}
-
-/* -- Load jobs -------------------------------------------------------------- */
-
 struct load_job {
 	struct bundle_cache *cache;
-	const char *directory;
-	struct file_set *files;
-	enum err e; /* ERR_NOTFOUND if files must be downloaded. */
-	struct compiled_bundle *compiled;
-	struct diag diag;
+	struct cached_layer *layer;
+	VEC(struct policy_file_source) sources;
+	/* The results. */
+	struct policy *policy;
+	struct policy_file *unreadable; /* NULL unless a file is missing or corrupt. */
+	struct diag diag; /* Why it is. */
 };
 
-static bool
-digest_matches(const char *sha256, struct str bytes)
-{
-	char hex[SHA256_HEX_SIZE];
-
-	sha256_hex(bytes.p, bytes.len, hex);
-	return strcmp(hex, sha256) == 0;
-}
-
-/* Verifies a downloaded file, or reads a stored one. A stored file that is
- * corrupt counts as missing. */
 static enum err
-load_file(const char *directory, struct file *file, struct diag *diag)
+read_source(void *data, struct str sha256, struct buf *out, struct diag *diag)
 {
-	struct buf path = { 0 };
+	struct load_job *job = data;
 
-	if (file->fetched)
-		return digest_matches(file->sha256, buf_str(&file->bytes)) ?
-		    OK :
-		    err_set(diag, ERR_CORRUPT, "a downloaded file does not match its digest");
-	file->missing = !file->stored || !stored_path(directory, file, &path) ||
-	    file_read(buf_cstr(&path), BUNDLE_ARCHIVE_BYTES_MAX, &file->bytes, diag) != OK ||
-	    !digest_matches(file->sha256, buf_str(&file->bytes));
-	if (file->missing)
-		buf_clear(&file->bytes);
-	buf_fini(&path);
-	return OK;
+	for (size_t i = 0; i < job->sources.n; i++) {
+		const struct policy_file_source *source = &job->sources.items[i];
+
+		if (!str_eq_c(sha256, source->file->sha256))
+			continue;
+		if (policy_file_read(source, out, &job->diag) == OK)
+			return OK;
+		job->unreadable = source->file;
+	}
+	return err_set(diag, ERR_NOTFOUND, "cannot read the file " STR_FMT, STR_ARG(sha256));
 }
 
 static void
 job_run(void *data)
 {
 	struct load_job *job = data;
-	struct file_set *set = job->files;
-	size_t i;
+	const struct catalog *catalog = &job->layer->wanted->catalog;
 
-	for (i = 0; job->e == OK && i < set->n; i++)
-		if (set->files[i].fetched || set->files[i].bytes.len == 0)
-			job->e = load_file(job->directory, &set->files[i], &job->diag);
-	if (job->e == OK && file_set_next_missing(set) != NULL)
-		job->e = ERR_NOTFOUND;
-	if (job->e == OK)
-		job->e = compile(job->cache->runtime->config, set, &job->compiled, &job->diag);
-}
-
-/* Adds the path to the set, which takes it. */
-static void
-add_path(struct map *paths, struct buf *path)
-{
-	char *owned;
-
-	if (map_has(paths, buf_str(path))) {
-		buf_fini(path);
-		return;
-	}
-	owned = buf_take(path);
-	IGNORE_RESULT(map_put(paths, str_from_c(owned), owned));
+	job->policy = policy_cache_get(job->cache->policies, catalog,
+	    catalog->bundles.items[0].scope, (struct blob_reader){ read_source, job });
 }
 
 static void
-find_stored_files(struct bundle_cache *cache)
+reject(struct cached_layer *layer, const char *error)
 {
-	const char *directory = cache->runtime->config->data_dir;
-	DIR *dir = cache->writer == NULL ? NULL : opendir(directory);
-	const struct dirent *entry;
-
-	while (dir != NULL && (entry = readdir(dir)) != NULL) {
-		struct buf path = { 0 };
-
-		if (strncmp(entry->d_name, "bundle-", 7) != 0 &&
-		    strncmp(entry->d_name, "data-", 5) != 0)
-			continue;
-		buf_printf(&path, "%s/%s", directory, entry->d_name);
-		add_path(&cache->stored, &path);
-	}
-	if (dir != NULL)
-		closedir(dir);
+	layer->rejection = mem_memdup0(error, MIN(strlen(error), (size_t)ERROR_MAX));
+	utf8_sanitize(layer->rejection);
+	layer->is_logged = false;
 }
 
+/* Makes the wanted version the loaded one, and takes its `policy`. */
 static void
-on_stored(void *owner, const struct diag *error)
+activate(struct bundle_cache *cache, struct cached_layer *layer, struct policy *policy)
 {
-	UNUSED(owner);
-	if (error != NULL)
-		log_warn("cannot store a policy file: path=%s error=%s", error->file, error->text);
-}
+	struct layer_input *input = layer->wanted;
 
-/* Stores the downloaded files of `set`, and deletes the stored files that are not in it. */
-static void
-store_files(struct bundle_cache *cache, const struct file_set *set)
-{
-	struct map unused = cache->stored;
-	struct map_entry *entry;
-
-	cache->stored = (struct map){ 0 };
-	for (size_t i = 0; i < set->n; i++) {
-		const struct file *file = &set->files[i];
-		struct file_write request = { .mode = FILE_WRITE_ATOMIC, .done = on_stored };
-		struct buf path = { 0 };
-
-		if (!stored_path(cache->runtime->config->data_dir, file, &path))
-			break;
-		if (!map_has(&cache->stored, buf_str(&path)) &&
-		    (file->fetched || !map_has(&unused, buf_str(&path)))) {
-			request.path = buf_cstr(&path);
-			buf_add_str(&request.content, buf_str(&file->bytes));
-			file_writer_submit(cache->writer, request);
-		}
-		mem_free(map_delete(&unused, buf_str(&path)));
-		add_path(&cache->stored, &path);
-	}
-	for (size_t i = 0; (entry = map_next(&unused, &i)) != NULL;) {
-		file_writer_submit(cache->writer,
-		    (struct file_write){ .path = entry->data, .mode = FILE_WRITE_REMOVE });
-		mem_free(entry->data);
-	}
-	map_fini(&unused);
-}
-
-/* Returns true if the file can be read without waiting for the writer. */
-static bool
-is_stored(const struct bundle_cache *cache, const struct file *file)
-{
-	struct buf path = { 0 };
-	bool stored = stored_path(cache->runtime->config->data_dir, file, &path) &&
-	    map_has(&cache->stored, buf_str(&path)) &&
-	    !file_writer_is_pending(cache->writer, buf_cstr(&path));
-
-	buf_fini(&path);
-	return stored;
+	layer->wanted = NULL;
+	unload(layer);
+	layer->loaded = input;
+	layer->policy = policy;
+	layer_input_set_compiled(input, &cache->files);
+	if (layer->level == LEVEL_NAMESPACE)
+		combine_namespace(cache, layer);
+	else
+		combine_all(cache);
+	log_info("loaded policy: scope=%s version=%llu bundle=%.12s documents=%zu", layer->name,
+	    (unsigned long long)input->catalog.bundles.items[0].version,
+	    input->files.items[0]->sha256, input->files.n - 1);
 }
 
 static void advance(struct bundle_cache *cache);
-
-static void
-update_metrics(struct bundle_cache *cache)
-{
-	struct metrics *metrics = cache->runtime->metrics;
-	bool none = cache->current == NULL;
-
-	metric_set(metrics, METRIC_POLICY_UNSUPPORTED, NULL, NULL, cache->error[0] != '\0');
-	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL, none ? 0 : (double)cache->external);
-}
-
-/* Records the result of loading a file set. `error` is "" on success. */
-static void
-record_attempt(struct bundle_cache *cache, const char *id, const char *error)
-{
-	IGNORE_RESULT(snprintf(cache->tried, sizeof(cache->tried), "%s", id));
-	IGNORE_RESULT(snprintf(cache->error, sizeof(cache->error), "%s", error));
-	update_metrics(cache);
-}
 
 static void
 job_done(void *data)
 {
 	struct load_job *job = data;
 	struct bundle_cache *cache = job->cache;
-	struct file_set *set = job->files;
-	const char *sha256 = set->files[0].sha256;
+	const char *error = policy_layer(job->policy, job->layer->level)->error;
 
-	bool withdrawn = cache->wanted[0] == '\0' || strcmp(cache->wanted, cache->tried) == 0;
-
-	cache->busy = false;
-	if (job->e == OK && withdrawn) {
-		/* The policy was withdrawn while the job ran. */
-		compiled_bundle_unref(job->compiled);
-	} else if (job->e == OK) {
-		compiled_bundle_unref(cache->current);
-		cache->current = job->compiled;
-		memcpy(cache->bundle, sha256, SHA256_HEX_SIZE);
-		cache->external = set->external;
-		cache->documents = set->n - 1;
-		record_attempt(cache, set->id, "");
-		log_info("loaded policy: bundle=%.12s documents=%zu", sha256, set->n - 1);
-		store_files(cache, set);
-	} else if (job->e != ERR_NOTFOUND) {
-		record_attempt(cache, set->id, job->diag.text);
-		log_warn("cannot load policy, keeping the last good one: bundle=%.12s error=%s",
-		    sha256, job->diag.text);
-	} else if (strcmp(cache->wanted, set->id) == 0) {
-		file_set_free(cache->files);
-		cache->files = set; /* Continue with the download. */
-		set = NULL;
+	cache->is_busy = false;
+	if (error == NULL) {
+		activate(cache, job->layer, job->policy);
+	} else {
+		if (job->unreadable != NULL)
+			policy_file_discard(job->unreadable, job->diag.text);
+		else
+			reject(job->layer, error);
+		policy_free(job->policy);
 	}
-	file_set_inherit(cache->files, set);
-	file_set_free(set);
+	vec_fini(&job->sources);
 	mem_free(job);
+	if (cache->is_closing)
+		return;
+	if (cache->needs_refresh)
+		bundle_cache_refresh(cache);
+	policy_cache_sweep(cache->policies);
+	report(cache);
 	advance(cache);
 }
 
-/* Passes the wanted files to the worker. */
 static void
-job_start(struct bundle_cache *cache)
+job_start(struct bundle_cache *cache, struct cached_layer *layer)
 {
 	struct load_job *job = mem_zalloc(sizeof(*job));
 
 	job->cache = cache;
-	job->directory = cache->runtime->config->data_dir;
-	job->files = cache->files;
-	for (size_t i = 0; i < job->files->n; i++)
-		job->files->files[i].stored = is_stored(cache, &job->files->files[i]);
-	cache->files = NULL;
-	cache->busy = true;
+	job->layer = layer;
+	for (size_t i = 0; i < layer->wanted->files.n; i++)
+		vec_push(&job->sources, policy_file_locate(layer->wanted->files.items[i]));
+	layer->turn = ++cache->n_turns;
+	cache->is_busy = true;
 	MUST(net_pool_submit(cache->pool, job_run, job_done, job) == OK);
 }
 
-/* -- Downloads -------------------------------------------------------------- */
+/* -- Scheduling ------------------------------------------------------------- */
+
+static bool
+is_pending(const struct cached_layer *layer)
+{
+	return layer->wanted != NULL && layer->rejection == NULL;
+}
+
+static bool
+has_all_files(const struct bundle_cache *cache, const struct cached_layer *layer)
+{
+	for (size_t i = 0; i < layer->wanted->files.n; i++)
+		if (!policy_files_has(&cache->files, layer->wanted->files.items[i]))
+			return false;
+	return true;
+}
+
+/* Returns the next file to download for a pending layer, or NULL. */
+static const struct policy_file *
+file_to_fetch(const struct bundle_cache *cache, const struct cached_layer *layer)
+{
+	for (size_t i = 0; i < layer->wanted->files.n; i++)
+		if (policy_files_should_fetch(&cache->files, layer->wanted->files.items[i]))
+			return layer->wanted->files.items[i];
+	return NULL;
+}
+
+/* `other` may be NULL. */
+static bool
+goes_before(const struct cached_layer *layer, const struct cached_layer *other)
+{
+	if (other == NULL)
+		return true;
+	return layer->level != other->level ? layer->level > other->level :
+					      layer->turn < other->turn;
+}
+
+/* Requests the next chunk, and compiles the next layer that has all of its files. */
+static void
+advance(struct bundle_cache *cache)
+{
+	struct cached_layer *layer, *to_fetch = NULL, *to_compile = NULL;
+
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
+		if (!is_pending(layer))
+			continue;
+		if (goes_before(layer, to_compile) && has_all_files(cache, layer))
+			to_compile = layer;
+		if (goes_before(layer, to_fetch) && file_to_fetch(cache, layer) != NULL)
+			to_fetch = layer;
+	}
+	if (to_fetch != NULL && cache->fetch != NULL) {
+		const struct policy_file *file = file_to_fetch(cache, to_fetch);
+
+		cache->fetch(cache->fetch_arg, file->sha256, policy_file_offset(file));
+	}
+	if (to_compile != NULL && !cache->is_busy)
+		job_start(cache, to_compile);
+}
+
+static bool
+consists_of(const struct layer_input *input, const struct policy_file *file)
+{
+	for (size_t i = 0; i < input->files.n; i++)
+		if (input->files.items[i] == file)
+			return true;
+	return false;
+}
 
 void
 bundle_cache_on_chunk(struct bundle_cache *cache, const struct wire_message *message)
 {
-	struct file *file = cache->busy || cache->files == NULL ?
-	    NULL :
-	    file_set_next_missing(cache->files);
-	struct wire_fetched chunk;
+	const struct policy_file *file = policy_files_add_chunk(&cache->files, message);
+	struct cached_layer *layer;
 
-	wire_fetched_read(message->fields, &chunk);
-	if (file == NULL || !str_eq_c(chunk.sha256, file->sha256))
-		return; /* The chunk belongs to a file that is no longer needed. */
-	if (!str_eq_c(chunk.code, "OK") || chunk.offset != file->bytes.len ||
-	    message->body.len == 0 || chunk.size > BUNDLE_ARCHIVE_BYTES_MAX ||
-	    (file->path != NULL && chunk.size != file->size) ||
-	    file->bytes.len + message->body.len > chunk.size) {
-		buf_clear(&file->bytes); /* The next poll restarts the download. */
-		return;
-	}
-	buf_add_str(&file->bytes, message->body);
-	if (file->bytes.len == chunk.size) {
-		file->missing = false;
-		file->fetched = true;
-	}
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;)
+		if (is_pending(layer) && consists_of(layer->wanted, file))
+			layer->turn = ++cache->n_turns;
 	advance(cache);
-}
-
-/* Requests the next chunk, or starts a job if no file is missing. */
-static void
-advance(struct bundle_cache *cache)
-{
-	const struct file *file;
-
-	if (cache->busy || cache->files == NULL || strcmp(cache->wanted, cache->tried) == 0)
-		return;
-	file = file_set_next_missing(cache->files);
-	if (file == NULL)
-		job_start(cache);
-	else if (cache->fetch != NULL)
-		cache->fetch(cache->fetch_arg, file->sha256, file->bytes.len);
-}
-
-static void
-disable_policy(struct bundle_cache *cache, const char *id, const char *error)
-{
-	compiled_bundle_unref(cache->current);
-	cache->current = NULL;
-	record_attempt(cache, id, error);
-}
-
-void
-bundle_cache_refresh(struct bundle_cache *cache)
-{
-	struct file_set *set = file_set_from_state(cache);
-	const char *id = set == NULL ? "" : set->id;
-	char error[ERROR_MAX];
-
-	if (strcmp(id, cache->wanted) == 0) {
-		file_set_free(set);
-		return;
-	}
-	IGNORE_RESULT(snprintf(cache->wanted, sizeof(cache->wanted), "%s", id));
-	file_set_inherit(set, cache->files);
-	file_set_free(cache->files);
-	cache->files = set;
-	if (set == NULL) {
-		disable_policy(cache, "", "");
-	} else if (set->external > POLICY_EXTERNAL_MAX) {
-		IGNORE_RESULT(snprintf(error, sizeof(error),
-		    "data.external has %llu bytes, more than %d: the policy is disabled",
-		    (unsigned long long)set->external, POLICY_EXTERNAL_MAX));
-		log_warn("cannot load policy: bundle=%.12s error=%s", set->files[0].sha256, error);
-		disable_policy(cache, id, error);
-	}
-	advance(cache);
-}
-
-bool
-bundle_cache_is_expected(const struct bundle_cache *cache)
-{
-	return cache->wanted[0] != '\0';
-}
-
-const char *
-bundle_cache_error(const struct bundle_cache *cache)
-{
-	return cache->error[0] == '\0' ? NULL : cache->error;
-}
-
-struct value
-bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
-{
-	bool ready = cache->current != NULL;
-
-	return OBJECT(arena, { "ready", value_bool(ready) },
-	    { "current",
-		value_bool(ready && cache->error[0] == '\0' &&
-		    strcmp(cache->wanted, cache->tried) == 0) },
-	    { "bundle", ready ? value_string_c(cache->bundle) : VALUE_UNDEF },
-	    { "documents", ready ? value_int((int64_t)cache->documents) : VALUE_UNDEF },
-	    { "external_bytes", ready ? wire_u64(arena, cache->external) : VALUE_UNDEF },
-	    { "reason", row_text(str_from_c(cache->error)) });
 }
 
 void
 bundle_cache_poll(struct bundle_cache *cache)
 {
+	/* Without a state, it is unknown which of the stored files are in use. */
+	if (!cache->is_busy && state_cache_revision(cache->state_cache) != 0) {
+		policy_files_poll(&cache->files);
+		policy_cache_sweep(cache->policies);
+	}
+	report(cache);
 	advance(cache);
 }
 
-struct compiled_bundle *
-bundle_cache_current(const struct bundle_cache *cache)
+/* -- Following the state ---------------------------------------------------- */
+
+/* Adds the namespaces whose bundles can matter to this agent to `set`, and returns their hash. The
+ * settings of a target's layers limit its size, and its time to become ready. */
+static uint64_t
+find_namespaces(const struct bundle_cache *cache, struct map *set)
 {
-	return cache->current;
+	const struct row_circuit *circuit;
+	const struct row_target *target;
+	const struct map_entry *entry;
+	uint64_t hash = 0;
+	struct str key;
+
+	for (size_t i = 0; state_cache_next_circuit(cache->state_cache, &i, &key, &circuit);)
+		IGNORE_RESULT(map_put(set, namespace_name(key), NULL));
+	for (size_t i = 0; state_cache_next_target(cache->state_cache, &i, &key, &target);)
+		if (str_eq_c(row_target_lease(target).agent, cache->runtime->config->id))
+			IGNORE_RESULT(map_put(set, namespace_name(key), NULL));
+	for (size_t i = 0; (entry = map_next(set, &i)) != NULL;)
+		hash ^= hash_bytes(entry->key.p, entry->key.len);
+	return hash;
+}
+
+static void
+want_bundle(struct bundle_cache *cache, struct cached_layer *layer,
+    const struct policy_listing *listing, const struct catalog_bundle *bundle, struct arena *arena)
+{
+	uint64_t id = layer_input_id(listing, bundle);
+
+	layer->is_listed = true;
+	if (layer->loaded != NULL && layer->loaded->id == id) {
+		set_wanted(layer, NULL);
+		return;
+	}
+	if (layer->wanted != NULL && layer->wanted->id == id)
+		return;
+	set_wanted(layer, layer_input_new(listing, bundle, &cache->files));
+	if (layer->wanted->external_bytes > POLICY_EXTERNAL_MAX)
+		reject(layer,
+		    arena_printf(arena,
+			"its data.external has %llu bytes, more than %d: delete some documents",
+			(unsigned long long)layer->wanted->external_bytes, POLICY_EXTERNAL_MAX));
+}
+
+static void
+drop_unlisted(struct bundle_cache *cache)
+{
+	struct cached_layer *layer;
+
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
+		if (layer->is_listed) {
+			layer->is_listed = false;
+		} else if (layer->level == LEVEL_NAMESPACE) {
+			remove_layer(cache, layer);
+		} else {
+			set_wanted(layer, NULL);
+			unload(layer);
+			layer->was_absent |= state_cache_revision(cache->state_cache) != 0;
+		}
+	}
+}
+
+/* Returns a number that changes when an outer layer is unloaded, or starts or stops lacking. */
+static unsigned
+outer_state(const struct bundle_cache *cache)
+{
+	const struct cached_layer *const outer[] = { cache->global, cache->regional };
+	unsigned state = 0;
+
+	for (size_t i = 0; i < ARRAY_LEN(outer); i++)
+		state = state * 3 + (outer[i]->loaded != NULL ? 2U : is_lacking(outer[i]));
+	return state;
+}
+
+static void
+follow_state(struct bundle_cache *cache, const struct map *namespaces)
+{
+	struct arena *arena = arena_new();
+	struct policy_listing listing = policy_listing_read(cache->state_cache, arena);
+	unsigned before = outer_state(cache);
+
+	cache->has_namespace_bundles = false;
+	for (size_t i = 0; i < listing.bundles.n; i++) {
+		const struct catalog_bundle *bundle = &listing.bundles.items[i];
+		struct str name = str_from_c(scope_text(arena, bundle->scope));
+		struct cached_layer *layer = map_get(&cache->layers, name);
+
+		if (scope_level(bundle->scope) == LEVEL_NAMESPACE) {
+			cache->has_namespace_bundles = true;
+			if (!map_has(namespaces, name))
+				continue;
+			if (layer == NULL)
+				layer = add_layer(cache, name);
+		}
+		if (layer != NULL)
+			want_bundle(cache, layer, &listing, bundle, arena);
+	}
+	drop_unlisted(cache);
+	if (outer_state(cache) != before)
+		combine_all(cache);
+	arena_free(arena);
+}
+
+void
+bundle_cache_refresh(struct bundle_cache *cache)
+{
+	uint64_t changes = state_cache_policy_changes(cache->state_cache), hash;
+	struct map namespaces = { 0 };
+
+	cache->needs_refresh = cache->is_busy;
+	if (cache->is_busy || (changes == cache->policy_changes && !cache->has_namespace_bundles))
+		return;
+	hash = find_namespaces(cache, &namespaces);
+	if (changes != cache->policy_changes || hash != cache->namespaces_hash) {
+		cache->policy_changes = changes;
+		cache->namespaces_hash = hash;
+		follow_state(cache, &namespaces);
+		report(cache);
+		advance(cache);
+	}
+	map_fini(&namespaces);
+}
+
+/* -- Queries and life cycle ------------------------------------------------- */
+
+struct compiled_bundle *
+bundle_cache_region(const struct bundle_cache *cache)
+{
+	return cache->region;
+}
+
+struct compiled_bundle *
+bundle_cache_get(const struct bundle_cache *cache, struct str key)
+{
+	const struct cached_layer *layer = map_get(&cache->layers, namespace_name(key));
+
+	return layer != NULL && layer->combined != NULL ? layer->combined : cache->region;
+}
+
+const struct policy *
+bundle_cache_policy(const struct bundle_cache *cache, struct str key)
+{
+	const struct compiled_bundle *compiled = bundle_cache_get(cache, key);
+
+	return compiled == NULL ? NULL : compiled->policy;
+}
+
+bool
+bundle_cache_lacks_layer(const struct bundle_cache *cache, struct str key)
+{
+	return is_lacking(cache->global) || is_lacking(cache->regional) ||
+	    is_lacking(map_get(&cache->layers, namespace_name(key)));
 }
 
 struct bundle_cache *
@@ -691,8 +690,12 @@ bundle_cache_new(const struct agent_runtime *runtime, const struct state_cache *
 
 	cache->runtime = runtime;
 	cache->state_cache = state_cache;
-	cache->writer = writer;
-	find_stored_files(cache);
+	cache->policy_changes = UINT64_MAX;
+	cache->policies = policy_cache_new();
+	policy_cache_set_data_filter(cache->policies, unknown_bundle_settings_drop);
+	policy_files_init(&cache->files, runtime->config->data_dir, writer);
+	cache->global = add_layer(cache, STR("*"));
+	cache->regional = add_layer(cache, str_from_c(runtime->config->region));
 	cache->pool = net_pool_new(runtime->loop, 1, POLICY_QUEUE);
 	bundle_cache_refresh(cache);
 	return cache;
@@ -708,18 +711,18 @@ bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch, voi
 void
 bundle_cache_free(struct bundle_cache *cache)
 {
-	struct map_entry *entry;
+	struct cached_layer *layer;
 
 	if (cache == NULL)
 		return;
-	cache->busy = true; /* Start no further job. */
-	cache->wanted[0] = '\0';
-	file_set_free(cache->files);
-	cache->files = NULL;
+	cache->is_closing = true;
 	net_pool_close(cache->pool);
-	for (size_t i = 0; (entry = map_next(&cache->stored, &i)) != NULL;)
-		mem_free(entry->data);
-	map_fini(&cache->stored);
-	compiled_bundle_unref(cache->current);
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;)
+		remove_layer(cache, layer);
+	map_fini(&cache->layers);
+	compiled_bundle_unref(cache->region);
+	policy_cache_free(cache->policies);
+	policy_files_fini(&cache->files);
+	mem_free(cache->error);
 	mem_free(cache);
 }

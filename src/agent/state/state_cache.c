@@ -54,6 +54,7 @@ clear_rows(struct state_cache *cache)
 	size_t i = 0;
 
 	cache->digests.sum = cache->digests.n = 0;
+	cache->policy_changes++;
 	index_clear(cache);
 	while ((e = map_next(&cache->rows, &i)) != NULL)
 		if (((const struct row *)e->data)->parent_id_len == 0)
@@ -410,6 +411,8 @@ put_row(struct state_cache *cache, struct str kind, struct str key, struct value
 	bool is_new, was_qualified;
 
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(kind), STR_ARG(key));
+	if (str_eq_c(kind, "bundle") || str_eq_c(kind, "data"))
+		cache->policy_changes++;
 	if (value.tag == VALUE_NULL) {
 		state_store_mark(cache, buf_str(&id));
 		delete_row(cache, buf_str(&id));
@@ -663,6 +666,12 @@ bool
 state_cache_digest_at(const struct state_cache *cache, uint64_t revision, uint64_t *ret)
 {
 	return !cache->needs_snapshot && digest_log_find(&cache->digests, revision, ret);
+}
+
+uint64_t
+state_cache_policy_changes(const struct state_cache *cache)
+{
+	return cache->policy_changes;
 }
 
 size_t

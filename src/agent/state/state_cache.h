@@ -12,7 +12,9 @@
 #include "base/namespace_share.h"
 
 enum {
-	STATE_CACHE_ROWS_MAX = 50000,
+	/* It exceeds the sum of the controllers' limits for one region's objects, bundles, documents
+	 * and stops, so that no namespace can use up the rows of another. */
+	STATE_CACHE_ROWS_MAX = 64000,
 	STATE_CACHE_BYTES_MAX = 64 << 20, /* Limit for a snapshot, on disk or as a response. */
 	STATE_CACHE_CLUSTER_MAX = 64, /* Bytes of a cluster ID. */
 	/* Instance rows of all circuits together. One namespace's share is about 1,000. */
@@ -83,6 +85,9 @@ uint64_t state_cache_revision(const struct state_cache *cache);
  * unless one of the recent updates since the last snapshot ended at that revision. */
 bool state_cache_digest_at(const struct state_cache *cache, uint64_t revision, uint64_t *ret);
 
+/* Returns a number that grows with each snapshot, and each change of a bundle or a document. */
+uint64_t state_cache_policy_changes(const struct state_cache *cache);
+
 /* Returns the number of rows, without those of instances. */
 size_t state_cache_size(const struct state_cache *cache);
 
@@ -115,7 +120,7 @@ const struct row_circuit *state_cache_circuit(const struct state_cache *cache, s
  * such target. */
 const struct row_target *state_cache_target(const struct state_cache *cache, struct str key);
 /* Returns a raw row, or undefined. `kind` is "target", "circuit", "bundle" or
- * "data"; the key of a document is its path. */
+ * "data". The key of a bundle is its scope, and that of a document is "SCOPE:PATH". */
 struct value state_cache_get(const struct state_cache *cache, const char *kind, struct str key);
 /* Finds a circuit by its key or by a unique suffix after a slash, in constant
  * time, and stores its full key. The `known` field of the result is false if

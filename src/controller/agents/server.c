@@ -12,6 +12,7 @@
 #include "controller/agents/cert_issuer.h"
 #include "controller/agents/gc.h"
 #include "controller/agents/server_internal.h"
+#include "controller/replica/eval_inputs.h"
 #include "controller/rpc/http_bridge.h"
 #include "net/http/gzip.h"
 #include "net/pki/node_identity.h"
@@ -130,7 +131,8 @@ on_timer(void *data)
 	struct diag diag = { 0 };
 	int64_t now_ns = clock_mono_ns();
 
-	server->fetch_region[0] = '\0';
+	map_fini(&server->fetchable);
+	arena_reset(server->fetchable_keys);
 	agent_registry_expire(server->registry, now_ns);
 	publisher_flush_all(server);
 	if (replica_open_view(server->replica, &view, &diag) != OK) {
@@ -417,39 +419,52 @@ handle_command(struct agent_request *call)
 	request_start(request, &message);
 }
 
-/* Authorizes a download: the blob must be a bundle or document of the agent's
- * region or of "*". The latest result is cached for the next chunks. */
+struct blob_scan {
+	struct agent_server *server;
+	const char *region; /* of the agent */
+};
+
+static struct str
+fetchable_key(struct arena *arena, const char *region, struct str sha256)
+{
+	return str_from_c(arena_printf(arena, "%s " STR_FMT, region, STR_ARG(sha256)));
+}
+
+static void
+add_fetchable(void *data, struct value row, struct arena *arena)
+{
+	const struct blob_scan *scan = data;
+	struct agent_server *server = scan->server;
+	struct row_document document; /* version rows have the same sha256 field */
+
+	row_document_read(row, &document);
+	if (!map_has(&server->fetchable, fetchable_key(arena, scan->region, document.sha256)))
+		IGNORE_RESULT(map_put(&server->fetchable,
+		    fetchable_key(server->fetchable_keys, scan->region, document.sha256), NULL));
+}
+
+/* Authorizes a download: the blob must be a bundle or document of "*", of the agent's region, or of
+ * one of its namespaces. All of those are remembered, since an agent that starts needs many. */
 static enum err
 authorize_fetch(struct agent_request *call, struct state_view *view, struct str sha256,
     struct diag *diag)
 {
 	static const enum state_table tables[] = { STATE_TABLE_VERSION, STATE_TABLE_DATA };
 	const struct str regions[] = { str_from_c(call->peer.region), STR("*") };
-	struct agent_server *server = call->server;
+	const struct str key = fetchable_key(call->arena, call->peer.region, sha256);
+	struct blob_scan scan = { call->server, call->peer.region };
+	enum err e = OK;
 
-	if (!call->peer.authenticated ||
-	    (str_eq_c(regions[0], server->fetch_region) && str_eq_c(sha256, server->fetch_sha256)))
+	if (!call->peer.authenticated || map_has(&call->server->fetchable, key))
 		return OK;
-	for (size_t i = 0; i < 4; i++) {
-		const struct state_list_query query = { .region = regions[i / 2] };
-		struct value rows = VALUE_UNDEF;
-		enum err e = state_list(view, tables[i % 2], &query, call->arena, &rows, diag);
-
-		if (e != OK)
-			return e;
-		for (uint32_t k = 0; k < rows.len; k++) {
-			struct row_document row; /* version rows have the same sha256 field */
-
-			row_document_read(rows.items[k], &row);
-			if (!str_eq(row.sha256, sha256))
-				continue;
-			memcpy(server->fetch_region, call->peer.region,
-			    sizeof(server->fetch_region));
-			IGNORE_RESULT(snprintf(server->fetch_sha256, sizeof(server->fetch_sha256),
-			    STR_FMT, STR_ARG(sha256)));
-			return OK;
-		}
-	}
+	for (size_t r = 0; r < ARRAY_LEN(regions); r++)
+		for (size_t t = 0; e == OK && t < ARRAY_LEN(tables); t++)
+			e = table_scan_part(view, tables[t],
+			    (struct state_list_query){
+				.region = regions[r], .with_namespaces = true },
+			    NULL, add_fetchable, &scan, diag);
+	if (e != OK || map_has(&call->server->fetchable, key))
+		return e;
 	return err_set(diag, ERR_NOTFOUND, "region %s has no bundle or document with this digest",
 	    call->peer.region);
 }
@@ -698,6 +713,7 @@ agent_server_open(const struct runtime *rt, struct replica *replica, struct rpc 
 		mem_free(server);
 		return err_set(diag, e, "agent-address: %s", cause.text);
 	}
+	server->fetchable_keys = arena_new();
 	ingest_open(server);
 	server->flush_timer = net_timer_new(rt->loop, publisher_flush, server);
 	server->timer = net_timer_new(rt->loop, on_timer, server);
@@ -717,4 +733,7 @@ agent_server_close(struct agent_server *server)
 	ingest_close(server);
 	sp_server_close(server->sockets);
 	server->sockets = NULL;
+	map_fini(&server->fetchable);
+	arena_free(server->fetchable_keys);
+	server->fetchable_keys = NULL;
 }

@@ -30,8 +30,9 @@ struct agent_server {
 	struct ratelimited_warning rejected_warning;
 	unsigned n_rejected; /* connections since the start */
 	uint64_t rejected_cause; /* hash of the latest error */
-	/* The download that was last authorized, until the next second. */
-	char fetch_region[NAME_ID_BYTES + 1], fetch_sha256[SHA256_HEX_SIZE];
+	/* The set of each "REGION SHA256" that is known to be authorized, until the next second. */
+	struct map fetchable;
+	struct arena *fetchable_keys;
 	struct net_timer *timer;
 
 	/* Publisher. */

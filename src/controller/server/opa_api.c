@@ -1,7 +1,7 @@
-/* The OPA REST API and bundle server, on any member, for the active bundle of
- * each region.
+/* The OPA REST API and bundle server, on any member, for the active bundles of each region and of
+ * "*" (decision/policy/policy_parts.h).
  *
- * A region's policy is compiled on first use and again when its bundle or
+ * A region's policy is compiled on first use and again when its bundles or
  * documents change. The request selects the region with ?region= or
  * input.region, unless only one region has a bundle.
  *
@@ -18,7 +18,7 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/rpc/rbac.h"
 #include "controller/server/opa_api_write.h"
-#include "decision/pipeline/pipeline.h"
+#include "decision/policy/policy_parts.h"
 
 enum {
 	API_THREADS = 2,
@@ -29,8 +29,7 @@ enum {
 struct region { /* the served policy of one region */
 	char name[NAME_ID_BYTES + 1];
 	struct opa *opa;
-	uint64_t activation; /* of the loaded bundle, or 0 */
-	char external[SHA256_HEX_SIZE]; /* digest of the loaded documents */
+	char catalog[SHA256_HEX_SIZE]; /* digest of the loaded bundles and documents */
 };
 
 struct opa_api {
@@ -46,54 +45,64 @@ struct opa_api {
 	char logged_region[NAME_ID_BYTES + 1];
 	int64_t logged_ns;
 	atomic_bool closing; /* drop the decisions that are not logged yet */
-	pthread_mutex_t lock; /* protects `regions` */
+	pthread_mutex_t lock; /* protects `regions` and `policies` */
 	struct map regions; /* name -> struct region */
+	struct policy_cache *policies;
 };
 
 /* Policy cache */
 
+struct served_policy {
+	struct arena *arena; /* holds this struct and the parts */
+	struct policy *policy;
+};
+
 static void
-release(void *arena)
+release(void *data)
 {
-	arena_free(arena);
+	struct served_policy *served = data;
+
+	policy_free(served->policy);
+	arena_free(served->arena);
 }
 
 static enum err
-region_load(struct region *served, struct state_view *view, const struct row_active *active,
-    struct diag *diag)
+check_layers(const struct policy *policy, const char *region, struct diag *diag)
 {
-	struct arena *arena = arena_new(); /* holds the served bundle */
-	struct rego_errors errors = { .arena = arena_new() };
-	struct str name = str_from_c(served->name);
-	char digest[SHA256_HEX_SIZE] = "";
-	struct buf error = { 0 };
-	struct value external = VALUE_UNDEF;
-	struct bundle bundle;
-	struct opa_parts parts;
-	enum err e = stored_bundle_read(view, VIEW_KEEP, active->sha256, arena, &bundle, diag);
+	if (policy == NULL)
+		return err_set(diag, ERR_NOTFOUND, "region %s has no active bundle", region);
+	for (int level = LEVEL_REGION; level <= LEVEL_GLOBAL; level++) {
+		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
 
-	if (e == OK)
-		e = state_external(view, name, arena, &external, digest, diag);
+		if (layer != NULL && layer->error != NULL)
+			return err_set(diag, ERR_SYNTAX, "%s: %.900s", layer->name, layer->error);
+	}
+	return OK;
+}
+
+static enum err
+region_load(struct opa_api *api, struct region *region, struct state_view *view,
+    const struct catalog *catalog, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct served_policy *served = arena_alloc(arena, sizeof(*served));
+	struct rego_errors errors = { .arena = arena };
+	struct opa_parts parts;
+	enum err e;
+
+	served->arena = arena;
+	served->policy = policy_cache_get(api->policies, catalog,
+	    REGION_SCOPE(str_from_c(region->name)), stored_blob_reader(view));
+	e = check_layers(served->policy, region->name, diag);
 	if (e == OK) {
-		bundle = bundle_with_external(arena, &bundle, external);
-		parts = opa_bundle_parts(arena, served->name, &bundle);
-		parts.data = bundle.data;
+		parts = policy_opa_parts(arena, served->policy, region->name);
 		parts.release = release;
-		parts.owner = arena;
-		arena = NULL; /* now owned by `parts` */
-		e = opa_load(served->opa, &parts, &errors);
+		parts.owner = served;
+		MUST(opa_load(region->opa, &parts, &errors) == OK);
+	} else {
+		release(served);
 	}
-	if (errors.list.n != 0) {
-		rego_errors_format(&errors, &error);
-		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&error)));
-	}
-	if (e == OK) {
-		served->activation = active->activation;
-		memcpy(served->external, digest, sizeof(digest));
-	}
-	buf_fini(&error);
-	arena_free(errors.arena);
-	arena_free(arena);
+	policy_cache_sweep(api->policies);
 	return e;
 }
 
@@ -112,17 +121,18 @@ new_engine(struct opa_api *api, const char *region)
 	return opa_new(&config);
 }
 
-/* Returns the region's policy, recompiled if the view has another bundle or
- * other documents. */
+/* Returns the region's policy, recompiled if the view has other bundles or
+ * documents. */
 static enum err
 region_refresh(struct opa_api *api, struct state_view *view, struct str name, struct opa **ret,
     struct diag *diag)
 {
 	struct region *served = map_get(&api->regions, name);
 	struct arena *arena = arena_new();
+	/* No namespace has this name, so the catalog has only the region and "*". */
+	const struct scope outer_scopes = { name, STR("*") };
 	char digest[SHA256_HEX_SIZE] = "";
-	struct value row = VALUE_UNDEF;
-	struct row_active active;
+	struct catalog catalog;
 	enum err e;
 
 	if (served == NULL) {
@@ -131,13 +141,13 @@ region_refresh(struct opa_api *api, struct state_view *view, struct str name, st
 		served->opa = new_engine(api, served->name);
 		IGNORE_RESULT(map_put(&api->regions, str_from_c(served->name), served));
 	}
-	e = state_active(view, name, arena, &row, diag);
-	row_active_read(row, &active);
+	e = state_catalog(view, outer_scopes, arena, &catalog, diag);
 	if (e == OK)
-		e = state_external(view, name, arena, NULL, digest, diag);
-	if (e == OK &&
-	    (active.activation != served->activation || strcmp(digest, served->external) != 0))
-		e = region_load(served, view, &active, diag);
+		catalog_digest(&catalog, digest);
+	if (e == OK && strcmp(digest, served->catalog) != 0)
+		e = region_load(api, served, view, &catalog, diag);
+	if (e == OK)
+		memcpy(served->catalog, digest, sizeof(digest));
 	arena_free(arena);
 	*ret = served->opa;
 	return e;
@@ -152,17 +162,27 @@ struct region_list {
 	VEC(struct str) names; /* those of them that the caller may see */
 };
 
+static bool
+has_bundle(struct state_view *view, struct scope scope, struct arena *arena)
+{
+	struct value row;
+
+	return state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""), arena, &row, NULL) ==
+	    OK;
+}
+
 static enum err
 list_regions(struct state_view *view, struct arena *arena, struct region_list *ret,
     struct diag *diag)
 {
-	struct value regions = value_array(NULL, 0), row;
+	struct value regions = value_array(NULL, 0);
+	bool has_global = has_bundle(view, GLOBAL_SCOPE, arena);
 	enum err e = state_regions(view, arena, &regions, diag);
 
 	for (uint32_t i = 0; e == OK && i < regions.len; i++) {
 		struct str name = value_str(regions.items[i]);
 
-		if (state_active(view, name, arena, &row, NULL) != OK)
+		if (!has_global && !has_bundle(view, REGION_SCOPE(name), arena))
 			continue;
 		ret->n++;
 		if (state_access_can_read(ret->access, name))
@@ -361,7 +381,7 @@ opa_api_serve(struct opa_api *api, const struct http_request *request,
 		    request, response);
 }
 
-/* Finds the active bundle for a file name of the form REGION.tar.gz. */
+/* Finds the active bundle for a file name of the form REGION.tar.gz, where REGION may be "*". */
 static enum err
 bundle_find(struct state_view *view, const struct state_access *access, struct str file,
     struct arena *arena, struct row_active *ret, struct diag *diag)
@@ -371,12 +391,18 @@ bundle_find(struct state_view *view, const struct state_access *access, struct s
 	struct value row = VALUE_UNDEF;
 	enum err e;
 
-	if (!str_ends_with(file, end) || state_name_check(region, "region", false, NULL) != OK)
+	if (!str_ends_with(file, end) || state_name_check(region, "region", true, NULL) != OK)
 		return err_set(diag, ERR_NOTFOUND, "the path must be /bundles/REGION.tar.gz");
 	if (!state_access_can_read(access, region))
 		return err_set(diag, ERR_DENIED, "the user has no role in region " STR_FMT,
 		    STR_ARG(region));
-	e = state_active(view, region, arena, &row, diag);
+	e = state_get_in_scope(view, STATE_TABLE_ACTIVE, REGION_SCOPE(region), STR(""), arena, &row,
+	    diag);
+	if (e == ERR_NOTFOUND && has_bundle(view, GLOBAL_SCOPE, arena))
+		return err_set(diag, e,
+		    "region " STR_FMT " has no bundle of its own: that of all regions is at "
+		    "/bundles/*.tar.gz",
+		    STR_ARG(region));
 	row_active_read(row, ret);
 	return e;
 }
@@ -442,6 +468,7 @@ opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 	api->replica = replica;
 	api->rpc = rpc;
 	api->decision_logger = log;
+	api->policies = policy_cache_new();
 	IGNORE_RESULT(snprintf(api->id, sizeof(api->id), "%llu",
 	    (unsigned long long)rt->config->id));
 	MUST(pthread_mutex_init(&api->lock, NULL) == 0);
@@ -469,5 +496,6 @@ opa_api_close(struct opa_api *api)
 		mem_free(served);
 	}
 	map_fini(&api->regions);
+	policy_cache_free(api->policies);
 	MUST(pthread_mutex_destroy(&api->lock) == 0);
 }

@@ -203,6 +203,7 @@ layer_new(const struct catalog_bundle *source)
 		.sha256 = "",
 		.document_list = STR(""),
 		.documents = "",
+		.revision = "",
 		.data = VALUE_UNDEF };
 	if (source == NULL)
 		return layer;

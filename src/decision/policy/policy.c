@@ -89,6 +89,19 @@ policy_new(const struct bundle *bundle, struct policy **ret, struct rego_errors 
 	return e;
 }
 
+struct policy *
+policy_compose(const struct policy *const parts[SCOPE_LEVELS])
+{
+	struct layer *layers[SCOPE_LEVELS];
+
+	for (int level = 0; level < SCOPE_LEVELS; level++) {
+		layers[level] = parts[level] == NULL ? NULL : parts[level]->layers[level];
+		if (layers[level] != NULL)
+			atomic_fetch_add(&layers[level]->refs, 1);
+	}
+	return policy_combine(arena_new(), layers);
+}
+
 void
 policy_free(struct policy *policy)
 {

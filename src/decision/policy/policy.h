@@ -73,6 +73,10 @@ struct policy_layer {
 	/* Why the bundle cannot be loaded, or NULL. With an error, the remaining members are not
 	 * set, and the layer counts as one package that has failed. */
 	const char *error;
+	/* The modules without the tests, for the OPA REST API. A namespace's layer keeps none. */
+	const struct rego_source *sources;
+	size_t n_sources;
+	const char *revision; /* From the manifest, or "". */
 	struct rego_policy *rego;
 	struct value data; /* With data.external. */
 	struct rego_precomputed *precomputed; /* Results that depend only on `data`, or NULL. */
@@ -87,6 +91,10 @@ const struct policy_layer *policy_layer(const struct policy *policy, enum scope_
 const struct policy_layer *policy_scaling_layer(const struct policy *policy);
 const struct policy_layer *policy_circuit_layer(const struct policy *policy);
 const struct policy_layer *policy_request_layer(const struct policy *policy);
+
+/* Returns a new policy with the layer that `parts[LEVEL]`, which may be NULL, has at each level. An
+ * agent thus keeps an earlier version of one layer while the others change. */
+struct policy *policy_compose(const struct policy *const parts[SCOPE_LEVELS]);
 
 /* Returns true if two policies of one cache, which may be NULL, are interchangeable. */
 bool policy_has_same_layers(const struct policy *a, const struct policy *b);

@@ -9,12 +9,19 @@ enum { DOCUMENT_PATH_PARTS_MAX = 32 };
 struct policy_cache { /* It holds one reference to each entry. */
 	struct map layers; /* By the text of layer_key(), which the layer's arena owns. */
 	struct map documents; /* By digest. */
+	bundle_data_filter_fn *filter; /* May be NULL. */
 };
 
 struct policy_cache *
 policy_cache_new(void)
 {
 	return mem_zalloc(sizeof(struct policy_cache));
+}
+
+void
+policy_cache_set_data_filter(struct policy_cache *cache, bundle_data_filter_fn *filter)
+{
+	cache->filter = filter;
 }
 
 /* Drops the references of the cache: all, or those that are the last one. */
@@ -197,6 +204,22 @@ load_documents(struct loader *loader, const struct layer_source *source, struct 
 	    build_external(loader, layer->info.document_list, layer->arena, layer, ret);
 }
 
+static void
+keep_sources(struct layer *layer, const struct bundle *bundle)
+{
+	struct arena *arena = layer->arena;
+	struct rego_source *sources = arena_array(arena, bundle->n_policies, sizeof(*sources));
+
+	for (size_t i = 0; i < bundle->n_policies; i++) {
+		sources[i] = bundle->sources[i];
+		sources[i].file = arena_strdup(arena, sources[i].file);
+		sources[i].text.p = arena_strndup(arena, sources[i].text.p, sources[i].text.len);
+	}
+	layer->info.sources = sources;
+	layer->info.n_sources = bundle->n_policies;
+	layer->info.revision = arena_strdup(arena, bundle->revision);
+}
+
 /* Compiles the layer, or sets its error. */
 static void
 load_layer(struct loader *loader, const struct layer_source *source, struct layer *layer)
@@ -211,8 +234,12 @@ load_layer(struct loader *loader, const struct layer_source *source, struct laye
 		e = read_blob(loader, source->bundle.sha256, &archive);
 	if (e == OK)
 		e = bundle_read_archive(loader->scratch, buf_str(&archive), &bundle, loader->diag);
+	if (e == OK && loader->cache->filter != NULL)
+		bundle.data = loader->cache->filter(bundle.data, loader->scratch);
 	if (e == OK)
 		e = layer_compile(layer, &bundle, external, &errors, loader->diag);
+	if (e == OK && scope_level(source->bundle.scope) != LEVEL_NAMESPACE)
+		keep_sources(layer, &bundle);
 	buf_fini(&archive);
 	if (e == OK)
 		return;

@@ -28,6 +28,12 @@ struct policy_cache *policy_cache_new(void);
 /* Accepts NULL. */
 void policy_cache_free(struct policy_cache *cache);
 
+/* Returns the data of a bundle without what the caller cannot use. The result may be in `arena`. */
+typedef struct value bundle_data_filter_fn(struct value data, struct arena *arena);
+
+/* Applies `filter` to each bundle that the cache compiles from now on. */
+void policy_cache_set_data_filter(struct policy_cache *cache, bundle_data_filter_fn *filter);
+
 /* Returns the policy that combines the catalog's bundles of `scope` and of the scopes outer to it,
  * or NULL if there is none. The caller frees it. It borrows nothing.
  *

@@ -113,12 +113,12 @@ data_post(struct exchange *x)
 /* Returns true if a rule is at or above the path, which makes the document
  * undefined instead of missing. */
 static bool
-has_rule(const struct exchange *x, struct str display_path)
+has_rule(const struct rego_policy *policy, struct str display_path)
 {
-	size_t n = rego_policy_n_rules(x->snapshot->policy);
+	size_t n = rego_policy_n_rules(policy);
 
 	for (size_t i = 0; i < n; i++) {
-		struct str path = str_from_c(rego_policy_rule(x->snapshot->policy, i).path);
+		struct str path = str_from_c(rego_policy_rule(policy, i).path);
 
 		if (str_starts_with(display_path, path) &&
 		    (display_path.len == path.len || display_path.p[path.len] == '.' ||
@@ -148,7 +148,8 @@ webhook(struct exchange *x, struct str path)
 		return;
 	if (eval_call_run(x, &call) && call.results.n == 0) {
 		reply_fail(x, 404, "undefined_document", NULL, "document %s: " STR_FMT,
-		    has_rule(x, display_path) ? "undefined" : "missing", STR_ARG(display_path));
+		    has_rule(call.snapshot->policy, display_path) ? "undefined" : "missing",
+		    STR_ARG(display_path));
 	} else if (x->response->status == 0) {
 		decision.result = call.results.list[0].exprs[0];
 		value_to_json(decision.result, JSON_HTML_ESCAPE, &x->json);

@@ -104,7 +104,7 @@ fail_eval(struct exchange *x, const struct eval_call *call, const struct rego_ev
 	options.trace = true;
 	if (errors->list.n > 0 && call->unknowns == NULL &&
 	    errors->list.items[0].code != REGO_EVAL_CANCEL &&
-	    opa_snapshot_policy(x->snapshot, &options, &policy, &own) == OK)
+	    opa_snapshot_policy(call->snapshot, &options, &policy, &own) == OK)
 		trace_add_stacks(policy, call->query, &options, eval, errors, NULL);
 	reply_fail(x, 500, "internal_error", errors, "error(s) occurred while evaluating query");
 	return false;
@@ -178,8 +178,9 @@ partial_eval(struct exchange *x, struct eval_call *call, const struct rego_eval 
 	return e == OK || fail_eval(x, call, eval, &errors);
 }
 
-bool
-eval_call_run(struct exchange *x, struct eval_call *call)
+/* Evaluates the query in call->snapshot. */
+static bool
+run_in_snapshot(struct exchange *x, struct eval_call *call)
 {
 	const struct rego_watch watch = { stopwatch_done, &x->watch };
 	struct rego_options options = opa_compile_options(VALUE_UNDEF);
@@ -190,8 +191,8 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 		.runtime = x->opa->config.runtime,
 		.net = x->fast_path ? NULL : x->opa->config.net };
 	struct rego_eval eval = { .input = call->input,
-		.data = x->snapshot->data,
-		.precomputed = x->snapshot->precomputed,
+		.data = call->snapshot->data,
+		.precomputed = call->snapshot->precomputed,
 		.now_ns = clock_wall_ns(),
 		.seed = rng_os_u64(),
 		.strict_errors = call->strict,
@@ -211,12 +212,12 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 	call->cached = !call->adhoc && !options.trace && !options.partial_query;
 	stopwatch_start(&x->watch);
 	if (call->cached)
-		call->prepared = opa_snapshot_find_query(x->snapshot, call->query);
+		call->prepared = opa_snapshot_find_query(call->snapshot, call->query);
 	call->cache_hit = call->prepared != NULL;
 	if (x->fast_path && !call->cache_hit)
 		return defer_to_worker(x, 0); /* A worker compiles and caches the query. */
 	if (!call->cache_hit)
-		e = opa_snapshot_prepare(x->snapshot, call->query, &options, &call->cached,
+		e = opa_snapshot_prepare(call->snapshot, call->query, &options, &call->cached,
 		    &call->prepared, &errors);
 	if (e != OK)
 		return fail_prepare(x, call, &errors);
@@ -233,6 +234,55 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 	if (e != OK && x->fast_path)
 		return defer_to_worker(x, OPA_FAST_SKIPS);
 	return e == OK ? check_result_size(x, call) : fail_eval(x, call, &eval, &errors);
+}
+
+static struct value
+eval_call_value(const struct eval_call *call)
+{
+	return call->results.n == 0 ? VALUE_UNDEF : call->results.list[0].exprs[0];
+}
+
+/* Evaluates a document above the packages of both bundles. Only the inner one is explained. */
+static bool
+run_in_both(struct exchange *x, struct eval_call *call, struct value path)
+{
+	struct eval_call outer = { .query = call->query,
+		.input = call->input,
+		.strict = call->strict,
+		.internal = true,
+		.snapshot = x->snapshot->outer };
+	bool ok = run_in_snapshot(x, call) && run_in_snapshot(x, &outer);
+
+	if (ok) {
+		struct value merged = opa_layers_merge(x->snapshot->layers, x->arena, path,
+		    eval_call_value(call), eval_call_value(&outer));
+		const struct rego_result result = {
+			.exprs = arena_memdup(x->arena, &merged, sizeof(merged)), .n_exprs = 1
+		};
+
+		call->results.list = arena_memdup(x->arena, &result, sizeof(result));
+		call->results.n = 1;
+	}
+	eval_call_fini(&outer);
+	return ok;
+}
+
+bool
+eval_call_run(struct exchange *x, struct eval_call *call)
+{
+	struct value path = VALUE_UNDEF;
+	enum opa_origin origin = exchange_query_origin(x, call, &path);
+
+	call->snapshot = origin == OPA_OUTER ? x->snapshot->outer : x->snapshot;
+	if (origin != OPA_BOTH)
+		return run_in_snapshot(x, call);
+	if (!call->adhoc)
+		return run_in_both(x, call, path);
+	reply_fail(x, 400, "invalid_parameter", NULL,
+	    "the query reads from both the bundles \"%s\" and \"%s\", which are compiled "
+	    "separately: name the packages in full, and send one query for each bundle",
+	    x->snapshot->bundles[0].name, x->snapshot->bundles[1].name);
+	return false;
 }
 
 void

@@ -32,6 +32,9 @@ struct opa_snapshot {
 	const struct opa_bundle *bundles;
 	size_t n_bundles;
 	bool awaiting_bundle;
+	/* With two bundles, this snapshot evaluates the inner one. Otherwise both are NULL. */
+	const struct opa_layers *layers;
+	struct opa_snapshot *outer;
 	struct rego_policy *policy;
 	/* Precomputed rules. Only a freshly loaded snapshot has them. */
 	const struct rego_precomputed *precomputed;
@@ -206,6 +209,7 @@ struct eval_call {
 	bool internal; /* Internal: ignore explain and metrics flags. */
 	const struct tool_unknowns *unknowns; /* NULL for a full evaluation. */
 	/* Outputs. */
+	struct opa_snapshot *snapshot; /* The one whose bundle has answered. */
 	struct rego_results results;
 	struct tool_residual residual; /* The result of a partial evaluation. */
 	struct rego_query *prepared;
@@ -221,6 +225,10 @@ struct eval_call {
  * send requests as the server. */
 #define ADHOC_NETWORK_ERROR "unsafe built-in function calls in expression"
 
+/* Returns the bundles that the call's query reads. If it is a single reference and they are both,
+ * `*ret_path` gets its keys. */
+enum opa_origin exchange_query_origin(const struct exchange *x, const struct eval_call *call,
+    struct value *ret_path);
 /* Returns the memory limit of an evaluation and of its response, in bytes. */
 size_t exchange_memory_limit(const struct exchange *x);
 /* Runs the evaluation. Returns false if it responded with an error or deferred

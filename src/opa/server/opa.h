@@ -12,6 +12,7 @@
 #include <uv.h>
 
 #include "opa/bundle/bundle.h"
+#include "opa/bundle/parts.h"
 #include "net/http/http.h"
 #include "opa/decision_log/logger.h"
 #include "rego/rego.h"
@@ -51,33 +52,6 @@ opa_set_member(struct arena *arena, struct value *object, const char *name, stru
 }
 
 /* -- Contents -- */
-
-struct opa_bundle {
-	const char *name, *revision;
-	const char *const *roots; /* Such as "a/b"; "" is all of data. */
-	size_t n_roots;
-};
-
-/* The policies and data to serve. They are borrowed until `release` is called,
- * which may happen on any thread. */
-struct opa_parts {
-	const struct rego_source *sources; /* A file name is the policy ID. */
-	size_t n_sources;
-	struct value data; /* An object, or undefined. */
-	const struct opa_bundle *bundles;
-	size_t n_bundles;
-	struct rego_policy *policy; /* The compiled sources; NULL compiles them. */
-	const struct rego_precomputed *precomputed; /* Precomputed rules, if `policy` is given. */
-	bool awaiting_bundle; /* No bundle yet; visible to data.system.health. */
-	void (*release)(void *owner);
-	void *owner;
-};
-
-/* Describes a region's bundle under `name`. The bundle owns all of data, so
- * writes are rejected. Strings are copied into `arena`. The caller sets `data`
- * and `policy`. */
-struct opa_parts opa_bundle_parts(struct arena *arena, const char *name,
-    const struct bundle *bundle);
 
 /* Decision log settings. */
 struct opa_log {

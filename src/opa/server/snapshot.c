@@ -85,6 +85,7 @@ opa_snapshot_unref(struct opa_snapshot *snapshot)
 	for (size_t i = 0; (entry = map_next(&snapshot->queries, &i)) != NULL;)
 		rego_query_free(entry->data);
 	map_fini(&snapshot->queries);
+	opa_snapshot_unref(snapshot->outer);
 	arena_free(snapshot->arena);
 	rego_precomputed_free(snapshot->own_precomputed);
 	rego_policy_unref(snapshot->traced);
@@ -194,6 +195,18 @@ opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts, struct rego
 	return OK;
 }
 
+/* The result borrows its memory from the snapshot of the inner bundle, which owns it. */
+static struct opa_snapshot *
+outer_snapshot(const struct opa_parts *outer)
+{
+	struct opa_snapshot *snapshot = snapshot_create(NULL, outer->policy);
+
+	rego_policy_ref(outer->policy);
+	snapshot->data = outer->data;
+	snapshot->precomputed = outer->precomputed;
+	return snapshot;
+}
+
 enum err
 opa_load(struct opa *opa, const struct opa_parts *parts, struct rego_errors *errors)
 {
@@ -225,28 +238,13 @@ opa_load(struct opa *opa, const struct opa_parts *parts, struct rego_errors *err
 	next->bundles = parts->bundles;
 	next->n_bundles = parts->n_bundles;
 	next->awaiting_bundle = parts->awaiting_bundle;
+	next->layers = parts->layers;
+	if (parts->layers != NULL)
+		next->outer = outer_snapshot(&parts->layers->outer);
 	MUST(pthread_mutex_lock(&opa->writing) == 0);
 	snapshot_install(opa, next);
 	MUST(pthread_mutex_unlock(&opa->writing) == 0);
 	return OK;
-}
-
-struct opa_parts
-opa_bundle_parts(struct arena *arena, const char *name, const struct bundle *bundle)
-{
-	static const char *const all[] = { "" };
-	struct rego_source *sources = arena_array(arena, bundle->n_policies, sizeof(*sources));
-	struct opa_bundle *one = arena_alloc(arena, sizeof(*one));
-
-	for (size_t i = 0; i < bundle->n_policies; i++)
-		sources[i] = source_copy(arena, &bundle->sources[i]);
-	*one = (struct opa_bundle){ arena_strdup(arena, name), copy_text(arena, bundle->revision),
-		all, 1 };
-	return (struct opa_parts){ .sources = sources,
-		.n_sources = bundle->n_policies,
-		.data = VALUE_UNDEF,
-		.bundles = one,
-		.n_bundles = 1 };
 }
 
 /* -- Queries -- */

@@ -331,7 +331,7 @@ fixture_acked(struct fixture *fixture)
 bool
 fixture_has_policy(struct fixture *fixture)
 {
-	return bundle_cache_current(fixture->bundles) != NULL;
+	return bundle_cache_region(fixture->bundles) != NULL;
 }
 
 const char *

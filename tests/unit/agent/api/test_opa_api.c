@@ -80,7 +80,7 @@ TEST(bundle_documents_are_readable_but_not_writable)
 	    arena_printf(fixture->arena,
 		"[{\"kind\":\"bundle\","
 		"\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
-		"{\"kind\":\"data\",\"key\":\"staff\",\"value\":{\"sha256\":\"%s\","
+		"{\"kind\":\"data\",\"key\":\"eu:staff\",\"value\":{\"sha256\":\"%s\","
 		"\"size\":7}}]",
 		bundle, fixture->bundle.len, staff));
 	fixture_run_until(fixture, fixture_has_policy);

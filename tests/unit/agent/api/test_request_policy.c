@@ -317,7 +317,7 @@ data_row(struct test_case *test, const char *path, const char *text)
 {
 	return arena_printf(test->fixture.arena,
 	    "{\"kind\":\"data\",\"key\":"
-	    "\"%s\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}}",
+	    "\"eu:%s\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}}",
 	    path, fixture_document(&test->fixture, text), strlen(text));
 }
 
@@ -407,7 +407,7 @@ TEST(policy_follows_document_changes)
 	assert_body_contains(&test, "\"allow\":true");
 	/* Delete the first document. */
 	publish_rows(&test,
-	    "{\"kind\":\"data\",\"key\":\"roles/trusted\","
+	    "{\"kind\":\"data\",\"key\":\"eu:roles/trusted\","
 	    "\"value\":null}");
 	post_until(&test, "{\"request\":{\"role\":\"batch\"}}", "\"allow\":false");
 	end(&test);
@@ -437,8 +437,7 @@ TEST(stored_documents_load_without_controllers)
 	end(&test);
 }
 
-/* The policy is disabled, because it could return anything without its documents. */
-TEST(oversized_documents_disable_policy)
+TEST(oversized_documents_keep_last_good_policy)
 {
 	struct arena *arena = arena_new();
 	struct test_case test;
@@ -452,15 +451,14 @@ TEST(oversized_documents_disable_policy)
 		POLICY_EXTERNAL_MAX + 1));
 	fixture_run_until(&test.fixture, policy_is_rejected);
 	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_body_contains(&test, "\"allow\":false");
-	assert_body_contains(&test, "the circuit is open");
-	status = bundle_cache_status(test.fixture.bundles, arena);
-	assert_false(wire_bool_or(status, "ready", true));
+	assert_body_contains(&test, "\"allow\":true");
+	status = bundle_cache_status(test.fixture.bundles, STR(""), arena);
+	assert_false(wire_bool_or(status, "current", true));
 	assert_true(str_find(wire_str_or(status, "reason", STR("")), STR("more than 16777216"),
 			0) >= 0);
-	/* The policy is enabled again once the documents fit. */
+	/* The documents are loaded once they fit. */
 	publish_rows(&test, data_row(&test, "big", "2"));
-	fixture_run_until(&test.fixture, fixture_has_policy);
+	fixture_run_until(&test.fixture, document_is_loaded);
 	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_body_contains(&test, "\"allow\":true");
 	assert_false(policy_is_rejected(&test.fixture));

@@ -1,0 +1,165 @@
+/* Reads the rows of bundles and documents, and selects those of one layer. */
+#include "agent/state/layer_input.h"
+
+static uint64_t
+hash_and_free(struct buf *text)
+{
+	uint64_t hash = hash_bytes(text->data, text->len);
+
+	buf_fini(text);
+	return hash;
+}
+
+/* The key of a document's row is "SCOPE:PATH". */
+static void
+list_document(struct policy_listing *listing, struct arena *arena, struct str key, struct value row)
+{
+	ptrdiff_t colon = str_find(key, STR(":"), 0);
+	struct listed_document listed;
+	struct row_document document;
+	struct buf text = { 0 };
+
+	row_document_read(row, &document);
+	if (colon < 0 || !policy_file_digest_is_valid(document.sha256))
+		return;
+	buf_printf(&text, STR_FMT " " STR_FMT, STR_ARG(key), STR_ARG(document.sha256));
+	listed = (struct listed_document){ .size = document.size, .hash = hash_and_free(&text) };
+	listed.entry = (struct catalog_document){ scope_parse(str_from(key.p, (size_t)colon)),
+		str_from(key.p + colon + 1, key.len - (size_t)colon - 1), document.sha256 };
+	avec_push(arena, &listing->documents, listed);
+}
+
+struct policy_listing
+policy_listing_read(const struct state_cache *cache, struct arena *arena)
+{
+	struct policy_listing listing = { 0 };
+	struct value row;
+	struct str key;
+
+	for (size_t i = 0; state_cache_next(cache, "bundle", &i, &key, &row);) {
+		struct row_active active;
+		struct catalog_bundle bundle;
+
+		row_active_read(row, &active);
+		bundle = (struct catalog_bundle){ scope_parse(key), active.version,
+			active.activation, active.sha256 };
+		if (policy_file_digest_is_valid(bundle.sha256))
+			avec_push(arena, &listing.bundles, bundle);
+	}
+	for (size_t i = 0; state_cache_next(cache, "data", &i, &key, &row);)
+		list_document(&listing, arena, key, row);
+	return listing;
+}
+
+static bool
+may_read(const struct catalog_bundle *bundle, const struct listed_document *document)
+{
+	return document_is_readable(bundle->scope, document->entry.scope, document->entry.path);
+}
+
+uint64_t
+layer_input_id(const struct policy_listing *listing, const struct catalog_bundle *bundle)
+{
+	struct buf text = { 0 };
+	uint64_t id;
+
+	buf_printf(&text, "%llu " STR_FMT, (unsigned long long)bundle->version,
+	    STR_ARG(bundle->sha256));
+	id = hash_and_free(&text);
+	for (size_t i = 0; i < listing->documents.n; i++)
+		if (may_read(bundle, &listing->documents.items[i]))
+			id ^= listing->documents.items[i].hash;
+	return id;
+}
+
+static struct str
+copy_str(struct arena *arena, struct str text)
+{
+	return str_from(arena_strndup(arena, text.p, text.len), text.len);
+}
+
+static struct policy_file *
+add_file(struct layer_input *input, struct policy_files *files, enum policy_file_kind kind,
+    struct str sha256)
+{
+	struct policy_file *file = policy_files_get(files, kind, sha256);
+
+	file->n_users++;
+	avec_push(input->arena, &input->files, file);
+	return file;
+}
+
+/* Adds the files of the documents that no other one replaces. */
+static void
+add_documents(struct layer_input *input, const struct policy_listing *listing,
+    const struct catalog_bundle *bundle, struct policy_files *files)
+{
+	struct arena *arena = input->arena;
+	struct map by_digest = { 0 };
+	struct catalog_document entry;
+	struct str list;
+
+	for (size_t i = 0; i < listing->documents.n; i++) {
+		struct listed_document *document = &listing->documents.items[i];
+
+		if (!may_read(bundle, document))
+			continue;
+		entry = (struct catalog_document){ scope_copy(arena, document->entry.scope),
+			copy_str(arena, document->entry.path),
+			copy_str(arena, document->entry.sha256) };
+		avec_push(arena, &input->catalog.documents, entry);
+		IGNORE_RESULT(map_put(&by_digest, entry.sha256, document));
+	}
+	list = catalog_document_list(arena, &input->catalog, bundle->scope);
+	while (document_list_next(&list, &entry)) {
+		const struct listed_document *document = map_get(&by_digest, entry.sha256);
+
+		if (document == NULL)
+			continue; /* A path with a line break has garbled the list. */
+		add_file(input, files, POLICY_FILE_DOCUMENT, entry.sha256)->size = document->size;
+		input->external_bytes += MIN(document->size, UINT64_MAX - input->external_bytes);
+	}
+	map_fini(&by_digest);
+}
+
+struct layer_input *
+layer_input_new(const struct policy_listing *listing, const struct catalog_bundle *bundle,
+    struct policy_files *files)
+{
+	struct arena *arena = arena_new();
+	struct layer_input *input;
+
+	arena_start_tiny(arena);
+	input = arena_zalloc(arena, sizeof(*input));
+	input->arena = arena;
+	input->id = layer_input_id(listing, bundle);
+	catalog_set_bundle(arena, &input->catalog,
+	    (struct catalog_bundle){ scope_copy(arena, bundle->scope), bundle->version,
+		bundle->activation, copy_str(arena, bundle->sha256) });
+	add_file(input, files, POLICY_FILE_BUNDLE, bundle->sha256);
+	add_documents(input, listing, bundle, files);
+	return input;
+}
+
+void
+layer_input_set_compiled(struct layer_input *input, struct policy_files *files)
+{
+	input->is_compiled = true;
+	for (size_t i = 0; i < input->files.n; i++) {
+		input->files.items[i]->n_compiled++;
+		policy_files_store(files, input->files.items[i]);
+	}
+}
+
+void
+layer_input_free(struct layer_input *input)
+{
+	if (input == NULL)
+		return;
+	for (size_t i = 0; i < input->files.n; i++) {
+		input->files.items[i]->n_users--;
+		if (input->is_compiled)
+			input->files.items[i]->n_compiled--;
+	}
+	arena_free(input->arena);
+}

@@ -1,0 +1,44 @@
+/* What one layer of the policy is compiled from: a scope's bundle, and the documents that it reads.
+ * Call the functions on the event loop thread. */
+#pragma once
+
+#include "agent/state/policy_files.h"
+#include "agent/state/state_cache.h"
+#include "api/catalog.h"
+
+struct listed_document {
+	struct catalog_document entry;
+	uint64_t size;
+	uint64_t hash; /* Of the scope, the path and the digest. */
+};
+
+/* The bundles and the documents that a state cache names. It is valid until that changes. */
+struct policy_listing {
+	VEC(struct catalog_bundle) bundles;
+	VEC(struct listed_document) documents;
+};
+
+/* Returns the listing in `arena`. */
+struct policy_listing policy_listing_read(const struct state_cache *cache, struct arena *arena);
+
+/* Returns a number that changes with the version of `bundle` and the documents that it may read. */
+uint64_t layer_input_id(const struct policy_listing *listing, const struct catalog_bundle *bundle);
+
+struct layer_input {
+	struct arena *arena; /* Owns this struct. */
+	uint64_t id;
+	struct catalog catalog; /* It has exactly one bundle. */
+	VEC(struct policy_file *) files; /* The archive, and then the documents. */
+	uint64_t external_bytes; /* Of those documents. */
+	bool is_compiled;
+};
+
+/* Returns a new input, which counts as a user of its files, and borrows nothing else. */
+struct layer_input *layer_input_new(const struct policy_listing *listing,
+    const struct catalog_bundle *bundle, struct policy_files *files);
+
+/* Records that a policy holds the compiled input, and stores the files. */
+void layer_input_set_compiled(struct layer_input *input, struct policy_files *files);
+
+/* Accepts NULL. */
+void layer_input_free(struct layer_input *input);
