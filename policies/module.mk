@@ -40,7 +40,6 @@ EXTRA_DIST += \
 	policies/rules/shed_test.rego \
 	policies/rules/steps.rego \
 	policies/rules/steps_test.rego \
-	policies/rules/thresholds.rego \
 	policies/rules/timeouts.rego \
 	policies/rules/timeouts_test.rego \
 	policies/rules/unusual.rego \
@@ -52,6 +51,6 @@ EXTRA_DIST += \
 	policies/scaling/scaling_test.rego \
 	policies/scenarios/library.yaml \
 	policies/scenarios/troubles.yaml \
-	policies/teams/shop/sale.rego \
-	policies/teams/shop/sale_pipeline_test.rego \
-	policies/teams/shop/sale_test.rego
+	policies/team/sale.rego \
+	policies/team/sale_pipeline_test.rego \
+	policies/team/sale_test.rego

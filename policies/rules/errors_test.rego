@@ -5,7 +5,7 @@ import data.rules.errors
 reasons_at(error_rate) := result if {
 	result := errors.no_scale_in | errors.trip with input.labels.errors as "strict"
 		with input.metrics.error_rate as error_rate
-		with data.thresholds.error_rate as 0.05
+		with data.external.shared.thresholds.error_rate as 0.05
 }
 
 test_few_errors_change_nothing if count(reasons_at(0.05)) == 0

@@ -205,7 +205,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	call-graphs disaster-recovery envoy failure-modes first-service forecasting high-availability \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	notifications runbooks \
-	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
+	oidc opa opa-server operations overrides policies layers ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
 	queue-workers retries uninstall

@@ -66,6 +66,13 @@ else := built_in.desired_replicas if input.labels.steady
 
 else := built_in.desired_replicas + {extra}
 """
+# Each scope gives the workloads a floor that is this far above their minimum. The package is the same.
+RULES = """package rules.floor
+
+# Version {version}
+at_least["the floor"] := input.spec.min + {extra} if input.deployment in {names}
+"""
+SCOPES = ("--region", "*"), ("--region", "eu"), ("--region", "eu", "--namespace", "shop")
 
 
 class EndToEndRun(Run):
@@ -80,6 +87,7 @@ class EndToEndRun(Run):
         self.load = {name: BOUNDS[name][0] + 2 for name in BOUNDS}  # In replicas.
         self.workloads = {name: Workload(self.fleet.home, name) for name in BOUNDS}
         self.scaled_by_hand, self.n_bundles, self.forced = {}, 0, "closed"
+        self.pushed = set()  # The scopes whose last change was a push of change_rules().
         self.applications, self.threads, self.failure = [], [], None
         self.monitor, self.receiver = Monitor(self), HttpServer()
         self.cleanups = contextlib.ExitStack()  # For the processes that a fault starts.
@@ -190,7 +198,7 @@ class EndToEndRun(Run):
         (send or self.command)("target", "override", target_key(name), "--replicas", str(size))
 
     def work(self, send=None):
-        """Changes the load, a size and a circuit, so that every agent has something to do."""
+        """Changes the load, a size, a circuit and a rule, so that every agent has something to do."""
         send = send or self.command
         name = self.rng.choice(sorted(BOUNDS))
         self.load[name] = self.rng.randint(*BOUNDS[name])
@@ -199,12 +207,38 @@ class EndToEndRun(Run):
         send("circuit", "override", circuit_key(FORCED), self.forced)
         self.try_command("target", "release", target_key(name))  # It may have no override.
         self.resize(self.rng.choice([other for other in BOUNDS if other != name]), send)
+        self.change_rules()
+
+    def change_rules(self):
+        """Pushes the rules of each scope, or rolls them back. A fault may make any of that fail."""
+        for scope in SCOPES:
+            if scope in self.pushed and self.rng.random() < 0.5:
+                self.pushed.remove(scope)
+                result = self.try_command("bundle", "rollback", *scope)
+                action = "rolls back"
+            else:
+                folder = self.write_bundle(scope, floor=self.rng.randint(0, 3))
+                result = self.try_command("bundle", "push", folder, *scope, "--yes")
+                action = "pushes"
+                if result is not None and result.code == OK:
+                    self.pushed.add(scope)
+            self.log(f"  {'/'.join(scope[1::2])} {action}: {result and result.code}")
+
+    def write_bundle(self, scope, extra=0, floor=0):
+        """Returns a new folder. The bundles of `*` and of the region both have the policy, so that
+        the clock keeps running whichever of them a rollback removes.
+        """
+        self.n_bundles += 1
+        folder = os.path.join(self.fleet.home, f"bundle-{self.n_bundles}")
+        names = json.dumps(sorted(BOUNDS))
+        write(folder, "floor.rego", RULES.format(version=self.n_bundles, extra=floor, names=names))
+        if "--namespace" not in scope:
+            write(folder, "scaling.rego", POLICY.format(version=self.n_bundles, extra=extra))
+        return folder
 
     def push_bundle(self, extra, *options):
         """Pushes a policy that asks for `extra` more replicas than the built-in one."""
-        self.n_bundles += 1
-        folder = os.path.join(self.fleet.home, "bundle")
-        write(folder, "scaling.rego", POLICY.format(version=self.n_bundles, extra=extra))
+        folder = self.write_bundle(SCOPES[1], extra)
         self.command("bundle", "push", folder, "--region", "eu", "--yes", *options)
 
     def give_credentials(self, agent):
@@ -328,6 +362,7 @@ class EndToEndRun(Run):
                 "-",
                 stdin=json.dumps({"service": name, "settings": {"open_duration": "2s"}}),
             )
+        self.command("bundle", "push", self.write_bundle(SCOPES[0]), *SCOPES[0], "--yes")
         self.push_bundle(0)
         for identifier in AGENTS:
             self.add_agent(identifier)

@@ -44,6 +44,7 @@ system_tests = \
 	tests/system/test_hooks.py \
 	tests/system/test_https_auth.py \
 	tests/system/test_intents.py \
+	tests/system/test_layers.py \
 	tests/system/test_ip_versions.py \
 	tests/system/test_layers_admission.py \
 	tests/system/test_lease.py \

@@ -10,19 +10,19 @@ import pytest
 from harness.fleet import OK, SOURCE, wait_until
 from harness.scripted_site import started_site
 
+SHOP = "--region", "eu", "--namespace", "shop"
 EVERY_HOUR_OF_THE_WEEK = {'{"Saturday", "Sunday"}': '{"never"}', "range(8, 17)": "range(0, 23)"}
 
 
 @pytest.fixture(scope="module")
 def running_site(tmp_path_factory):
     bundle = tmp_path_factory.mktemp("bundle")
-    for folder in "rules", "teams":
-        shutil.copytree(
-            os.path.join(SOURCE, "policies", folder),
-            bundle / folder,
-            ignore=shutil.ignore_patterns("*_test.rego"),
-            copy_function=shutil.copyfile,
-        )
+    shutil.copytree(
+        os.path.join(SOURCE, "policies", "rules"),
+        bundle / "rules",
+        ignore=shutil.ignore_patterns("*_test.rego"),
+        copy_function=shutil.copyfile,
+    )
     # The result must not depend on when the test runs.
     hours = bundle / "rules" / "business_hours.rego"
     for old, new in EVERY_HOUR_OF_THE_WEEK.items():
@@ -30,6 +30,7 @@ def running_site(tmp_path_factory):
         hours.write_text(hours.read_text().replace(old, new))
     with started_site(tmp_path_factory.mktemp("platform")) as site:
         site.fleet.regent_json("bundle", "push", str(bundle), "--region", "eu", "--create-region")
+        site.fleet.regent_json("bundle", "push", os.path.join(SOURCE, "policies", "team"), *SHOP)
         yield site
 
 
@@ -41,10 +42,8 @@ def site(running_site):
         running_site.fleet.regent("target", "delete", running_site.workloads.pop().key)
 
 
-def put_document(site, path, content):
-    result = site.fleet.regent(
-        "data", "put", path, "-", "--region", "eu", stdin=json.dumps(content)
-    )
+def put_document(site, path, content, scope=("--region", "eu")):
+    result = site.fleet.regent("data", "put", path, "-", *scope, stdin=json.dumps(content))
     assert result.code == OK, result
 
 
@@ -73,7 +72,7 @@ def test_limits_combine_and_leave_other_targets_alone(site):
 
     put_document(site, "database", {"connections": 200})
     put_document(site, "platform", {"max_replicas": 12})
-    put_document(site, "sale", {"active": True})
+    put_document(site, "sale", {"active": True}, SHOP)
     assert_decided_by(pooled, 8, "database connections")
     assert_decided_by(web, 12, "the platform's limit")
     wait_until(lambda: "twice the usual" in str(critical.problems()), 60, critical.explain)

@@ -119,7 +119,7 @@ def test_bundle_of_settings_alone_is_accepted(dev, tmp_path):
 
 RECIPES = [
     path
-    for folder in ("rules", "teams")
+    for folder in ("rules", "team")
     for path in pathlib.Path(POLICIES, folder).rglob("*.rego")
     if not path.stem.endswith("_test")
 ]
@@ -129,7 +129,7 @@ def test_every_recipe_has_at_most_six_lines_and_a_test():
     for path in RECIPES:
         lines = re.findall(r"(?m)^\t*[^#\s].*", path.read_text())
         assert len(lines) <= 6, path
-        has_rules = lines[0].startswith(("package rules.", "package teams."))
+        has_rules = lines[0].startswith("package rules.")
         assert not has_rules or path.with_stem(f"{path.stem}_test").exists(), path
 
 
@@ -139,7 +139,7 @@ def test_manual_shows_every_recipe_as_it_is():
 
 
 def test_whole_cookbook_passes_the_strict_check_and_is_accepted(dev, tmp_path):
-    for folder in "rules", "teams":
+    for folder in "rules", "team":
         shutil.copytree(f"{POLICIES}/{folder}", tmp_path / folder)
     result = run_regent("policy", "check", "--strict", str(tmp_path))
     assert result.code == 0, result
@@ -196,6 +196,7 @@ UNUSUAL_DATA = {
         "platform": {"max_replicas": 1},
         "sale": {"active": True},
         "services": {"critical": ["blog/checkout"], "degraded": ["payments"]},
+        "shared": {"thresholds": {"error_rate": 0.9}},
     },
     "regent": {
         "targets": {"*": {"scale_down": {"stabilization": 0}}},
@@ -204,7 +205,7 @@ UNUSUAL_DATA = {
 }
 
 
-@pytest.mark.parametrize("modules", ["rules teams", "scaling", "latency_slo", "queue_depth"])
+@pytest.mark.parametrize("modules", ["rules team", "scaling", "latency_slo", "queue_depth"])
 def test_library_policy_passes_its_tests_with_any_data(tmp_path, modules):
     data = write(str(tmp_path), "data.json", json.dumps(UNUSUAL_DATA))
     paths = [os.path.join(SOURCE, "policies", name) for name in modules.split()]

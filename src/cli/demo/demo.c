@@ -312,11 +312,21 @@ circuit_is_closed(struct demo *demo, struct diag *cause)
 
 /* On a busy machine, checkout can be so far above the ceiling that the push needs an approval. */
 static enum err
-rules_are_pushed(struct demo *demo, struct diag *cause)
+company_rule_is_pushed(struct demo *demo, struct diag *cause)
 {
-	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "rules",
-				    "--region", DEMO_REGION, "--yes", "--approve", "the demo",
-				    "--socket", demo_daemons_socket(&demo->daemons), NULL },
+	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "company",
+				    "--region", "*", "--yes", "--approve", "the demo", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
+}
+
+static enum err
+team_rule_is_pushed(struct demo *demo, struct diag *cause)
+{
+	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "shop",
+				    "--region", DEMO_REGION, "--namespace", "shop", "--yes",
+				    "--approve", "the demo", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
 	    cause);
 }
 
@@ -330,10 +340,19 @@ checkout_is_at_its_ceiling(struct demo *demo, struct diag *cause)
 }
 
 static enum err
-rules_are_rolled_back(struct demo *demo, struct diag *cause)
+team_rule_is_rolled_back(struct demo *demo, struct diag *cause)
 {
 	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "rollback",
-				    "--region", DEMO_REGION, "--socket",
+				    "--region", DEMO_REGION, "--namespace", "shop", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
+}
+
+static enum err
+company_rule_is_rolled_back(struct demo *demo, struct diag *cause)
+{
+	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "rollback",
+				    "--region", "*", "--socket",
 				    demo_daemons_socket(&demo->daemons), NULL },
 	    cause);
 }
@@ -462,23 +481,27 @@ step_outage(struct demo *demo, struct diag *diag)
 static enum err
 step_rules(struct demo *demo, struct diag *diag)
 {
-	static const char sale[] = "package teams.shop\n\n" FLOOR_RULE "\n";
 	static const char database[] = "package rules.database\n\n" CEILING_RULE "\n";
+	static const char sale[] = "package rules.sale\n\n" FLOOR_RULE "\n";
 
-	print_event(demo, "policy", "the shop's team prepares for a sale:\n" FLOOR_RULE);
 	print_event(demo, "policy",
-	    "another team protects its database; each replica has 10 connections:\n" CEILING_RULE);
-	if (file_make_dirs("rules", diag) != OK ||
-	    file_write("rules/sale.rego", sale, strlen(sale), diag) != OK ||
-	    file_write("rules/database.rego", database, strlen(database), diag) != OK ||
-	    wait_for(demo, rules_are_pushed, diag) != OK ||
+	    "the company protects its database; each replica has 10 connections:\n" CEILING_RULE);
+	if (file_make_dirs("company", diag) != OK ||
+	    file_write("company/database.rego", database, strlen(database), diag) != OK ||
+	    wait_for(demo, company_rule_is_pushed, diag) != OK)
+		return diag->code;
+	print_event(demo, "policy", "the shop's team pushes its own rule for a sale:\n" FLOOR_RULE);
+	if (file_make_dirs("shop", diag) != OK ||
+	    file_write("shop/sale.rego", sale, strlen(sale), diag) != OK ||
+	    wait_for(demo, team_rule_is_pushed, diag) != OK ||
 	    wait_for(demo, checkout_is_at_its_ceiling, diag) != OK)
 		return diag->code;
-	print_event(demo, "checkout",
-	    "has %u replicas for the sale, as many as the database allows", demo->stats.replicas);
-	if (wait_for(demo, rules_are_rolled_back, diag) != OK)
+	print_event(demo, "checkout", "has %u replicas for the sale, as many as the company allows",
+	    demo->stats.replicas);
+	if (wait_for(demo, team_rule_is_rolled_back, diag) != OK ||
+	    wait_for(demo, company_rule_is_rolled_back, diag) != OK)
 		return diag->code;
-	print_event(demo, "policy", "is rolled back with one command");
+	print_event(demo, "policy", "the team and the company each roll their own rule back");
 	return OK;
 }
 
@@ -528,7 +551,7 @@ static const struct step {
 } steps[] = {
 	{ "Scale out", step_scale_out, 1 },
 	{ "Open and close a circuit", step_outage, 1 },
-	{ "Combine two rules", step_rules, 1 },
+	{ "Put a team's rule under the company's", step_rules, 1 },
 	{ "Stop a bad policy", step_bad_policy, 1 },
 	{ "Replace the leader", step_failover, 3 },
 };
@@ -627,8 +650,8 @@ const struct command command_demo = {
 	.summary = "Run a local demo of scaling, a circuit breaker and a rollout",
 	.about = "Starts a controller, an agent, two sample HTTP services and a load generator\n"
 		 "on loopback, in a temporary directory. It then raises the load, breaks a\n"
-		 "dependency, pushes two rules and then a bad policy, and prints what Regent\n"
-		 "decides.\n\n"
+		 "dependency, pushes a company's rule, a team's and then a bad policy, and\n"
+		 "prints what Regent decides.\n\n"
 		 "It needs regentd and regent-agent, but not root. It uses no existing\n"
 		 "configuration, context or cluster, and removes everything when it ends.",
 	.options = demo_table,

@@ -374,8 +374,7 @@ keep_rules(struct builder *b, const struct rego_source *originals)
 		struct value root = value_get(rego_package_keys(&originals[i], b->arena),
 		    value_int(0));
 
-		if (value_eq(root, value_string_c("rules")) ||
-		    value_eq(root, value_string_c("teams")))
+		if (value_eq(root, value_string_c("rules")))
 			b->sources.items[i] = originals[i];
 	}
 	if (passes_static_check(b))

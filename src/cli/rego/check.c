@@ -77,6 +77,7 @@ static void
 add_directories(struct arena *arena, const struct rego_policy *policy,
     const struct policy_paths *paths)
 {
+	/* The check explains why the rules of a package under `teams` have no effect. */
 	static const char *const packages[] = { "data.rules", "data.teams", "data.scaling",
 		"data.circuit_breaker" };
 	const struct bundle_options opts = { .unverified = true,
@@ -225,7 +226,7 @@ const struct command command_policy_check = {
 	.args_max = SIZE_MAX,
 	.summary = "Check Rego files for syntax and compile errors",
 	.about =
-	    "The packages that Regent evaluates (rules.*, teams.*, scaling and circuit_breaker) "
+	    "The packages that Regent evaluates (rules.*, scaling and circuit_breaker) "
 	    "get the same check as in regent bundle push; see regent help input. With --strict "
 	    "or --region, its warnings are failures too. --schema and --capabilities turn it off.",
 	.options = check_table,

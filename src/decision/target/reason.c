@@ -1,7 +1,7 @@
 /* Describes a target's decision in one sentence, which says what has caused the size and what has
  * bounded it:
  *
- *   the rule "the sale" (sale.rego:3) asks for 12, but the maximum is 9
+ *   the rule "the sale" (eu: sale.rego:3) asks for 12, but the maximum is 9
  *
  * The sentence leaves out the proposals that have lost, and the guards and limits that a later one
  * has made irrelevant. `regent explain` shows those, from target_explanation() and the trace.

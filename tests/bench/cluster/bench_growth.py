@@ -28,6 +28,7 @@ from soak_test import DAY, Clock
 SHARED_OBJECTS, KEYS = 100, 10  # of each kind: in the part `agents`, and per agent
 REPORTERS = 10  # agents that divide the objects of the other parts
 RULE_FILES, RULE_TARGETS = 50, 1000
+TEAMS, TEAM_TARGETS, TEAM_PACKAGES = 200, 50, 5
 PROMISED_AGENTS = 10000
 TICK_S, TICK_LAG_S, CHECKPOINT_S, SUBSCRIBE_S = 10, 2, 600, 10
 WINDOW_S = 60
@@ -339,6 +340,46 @@ class Benchmark:
         self.report("rules.tick", tick_cpu_ms(leader, ticks))
         check_rules_applied(leader)
 
+    def layers(self):
+        """200 teams with five packages each, over 10,000 targets, beside one bundle for all.
+
+        Both evaluate the same five packages for each target. Each team
+        then gets a document of its own, and all read one shared document of 1 MiB.
+        """
+        leader, ticks = self.start_cluster().leader(), max(1, self.options.seconds // TICK_S)
+        teams = [["--region", "eu", "--namespace", f"team{i}"] for i in range(TEAMS)]
+        folder = self.stack.enter_context(tempfile.TemporaryDirectory())
+
+        def run(*args, stdin=None):
+            result = leader.regent(*args, stdin=stdin, timeout="300s")
+            assert result.code == 0, result
+
+        put_all(
+            leader,
+            "target",
+            TEAMS * TEAM_TARGETS,
+            lambda i: (f"eu/team{i % TEAMS}/deployment/t{i}", spec_for_rules(i)),
+        )
+        write_team_rules(f"{folder}/one", 0)
+        run("bundle", "push", f"{folder}/one", "--region", "eu", "--yes")
+        one_bundle = tick_cpu_ms(leader, ticks)
+        self.report("layers.one_bundle.tick", one_bundle)
+
+        run("bundle", "rollback", "--region", "eu")
+        for i, scope in enumerate(teams):
+            write_team_rules(f"{folder}/{i}", i)
+            run("bundle", "push", f"{folder}/{i}", *scope, "--yes")
+            run("data", "put", "own", "-", *scope, stdin=str(i))
+        layered = tick_cpu_ms(leader, ticks)
+        self.report("layers.tick", layered)
+        self.report("layers.over_one_bundle", layered / one_bundle)
+
+        before_mib = leader.resident_mib()
+        table = {f"key{i}": "x" * 1000 for i in range(1000)}
+        run("data", "put", "shared/table", "-", "--region", "*", stdin=json.dumps(table))
+        tick_cpu_ms(leader, 1)
+        self.report("layers.document.memory", leader.resident_mib() - before_mib)
+
     def failover(self):
         """Targets with forecasts and busy circuits: ticks and forecasts that a failover loses.
 
@@ -416,6 +457,16 @@ def spec_for_rules(i):
     return {**(SCALED, FORECAST)[i % 2], **rule_files.labels_and_parameters(i)}
 
 
+def write_team_rules(folder, team):
+    """Writes packages that match every target, and leave its size as it is."""
+    for n in range(TEAM_PACKAGES):
+        rule = (
+            f'at_most["limit {n}"] := input.spec.max + {team} if '
+            "not data.external.shared.table[input.deployment]"
+        )
+        fleet.write(folder, f"p{n}.rego", f"package rules.p{n}\n\n{rule}\n")
+
+
 def has_full_window(leader):
     return accepted_buckets(leader) > RULE_TARGETS * (WINDOW_S + TICK_S)
 
@@ -490,7 +541,7 @@ def write_guide(rows):
         file.write(text)
 
 
-PARTS = ("agents", "largest", "quiet", "targets", "rules", "failover")
+PARTS = ("agents", "largest", "quiet", "targets", "rules", "layers", "failover")
 COMPARED = ("agents", "quiet", "targets")
 
 

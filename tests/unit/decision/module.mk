@@ -26,6 +26,7 @@ decision_tests = \
 	tests/unit/decision/pipeline/test_leader_changes \
 	tests/unit/decision/circuit/test_outlier \
 	tests/unit/decision/policy/test_policy \
+	tests/unit/decision/policy/test_policy_cache \
 	tests/unit/decision/policy/test_rollout_rules \
 	tests/unit/decision/policy/test_check \
 	tests/unit/decision/policy/test_schema \
@@ -76,7 +77,7 @@ TESTS += $(decision_tests)
 EXTRA_DIST += \
 	tests/unit/decision/guards/fixture.h \
 	tests/unit/decision/breaker/fixture.h \
-	tests/unit/decision/circuit/rules_fixture.h \
+	tests/unit/decision/policy/policy_fixture.h \
 	tests/unit/decision/circuit/circuit_fixture.h \
 	tests/unit/decision/pipeline/fixture.h \
 	tests/unit/decision/policy/schema_validator.h \
@@ -117,6 +118,7 @@ tests_unit_decision_pipeline_test_bad_inputs_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_pipeline_test_leader_changes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_outlier_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_policy_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_policy_test_policy_cache_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_rollout_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_check_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

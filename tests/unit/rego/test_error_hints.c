@@ -86,8 +86,8 @@ TEST(hyphen_in_a_package_has_a_hint)
 {
 	struct buf hints = { 0 };
 
-	collect_hints("package teams.data-eng\n", REGO_V1, &hints);
-	assert_non_null(strstr(buf_cstr(&hints), "teams[\"data-eng\"]"));
+	collect_hints("package rules.data-eng\n", REGO_V1, &hints);
+	assert_non_null(strstr(buf_cstr(&hints), "rules[\"data-eng\"]"));
 	buf_fini(&hints);
 }
 

@@ -228,7 +228,7 @@ TEST(rules_apply_in_a_backtest)
 {
 	struct arena *arena = arena_new();
 	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
-	    "package teams.shop\nat_least.sale := 9\nat_most.database := 7\n");
+	    "package rules.a\nat_least.sale := 9\nat_most.database := 7\n");
 	size_t n;
 
 	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas, 7);

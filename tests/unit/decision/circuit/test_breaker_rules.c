@@ -1,7 +1,6 @@
 /* Tests `trip`, `exempt`, `warn` and `settings`, and the default beside an undefined verdict. The
  * fixture also replays every decision. */
 #include "circuit_fixture.h"
-#include "rules_fixture.h"
 
 #include "decision/rollout/outage_risk.h"
 
@@ -9,6 +8,9 @@
 #define ERRORS_ABOVE(limit) "package rules.errors\ntrip contains \"errors\" if " RATE " > " #limit
 #define MAINTENANCE "package rules.planned\ntrip contains \"maintenance\""
 #define CONFLICT "\nbroken := 1 if input.name\nbroken := 2 if input.name\n"
+#define TEAM "package rules.a # scope eu/production"
+#define OTHER_TEAM "package rules.a # scope eu/other"
+#define COMPANY "package rules.a # scope *"
 #define FILES(...) \
 	(const char *const[]){ __VA_ARGS__ }, \
 	    sizeof((const char *[]){ __VA_ARGS__ }) / sizeof(char *)
@@ -17,7 +19,7 @@ static void
 activate(struct fixture *w, const char *const *texts, size_t n)
 {
 	policy_free(w->policy);
-	w->tick.active.policy = w->policy = policy_of_files(w->arena, texts, n);
+	w->tick.active.policy = w->policy = policy_of_files(w->arena, KEY, texts, n);
 	w->tick.active.version++;
 }
 
@@ -357,12 +359,12 @@ TEST(observe_mode_follows_the_rule_and_an_override_beats_it)
 static const char *
 exemption(struct fixture *w)
 {
-	const struct rego_eval eval = { .input = fixture_json(w, "{\"name\": \"payments\"}"),
-		.data = policy_data(w->policy) };
+	const struct rego_eval eval = { .input = fixture_json(w, "{\"name\": \"payments\"}") };
+	struct value frozen = fixture_get(w->row, "frozen");
 	const char *reason = NULL;
 
-	IGNORE_RESULT(policy_find_exemption(w->policy, STR("production"), &eval, w->arena, &reason,
-	    NULL));
+	IGNORE_RESULT(policy_find_exemption(w->policy,
+	    (enum scope_level)wire_u64_or(frozen, "level", 0), &eval, w->arena, &reason, NULL));
 	return reason == NULL ? "" : reason;
 }
 
@@ -377,18 +379,54 @@ TEST(failed_package_and_other_team_neither_trip_nor_exempt)
 	struct fixture w;
 
 	for (size_t i = 0; i < ARRAY_LEN(failing); i++) {
-		begin(&w, "{}", FILES(failing[i], "package teams.other" BOTH("b")));
+		begin(&w, "{}", FILES(failing[i], OTHER_TEAM BOTH("b")));
 		assert_string_equal(next_state(&w, 0), "closed");
 		assert_int_equal(w.result.failure, TICK_OK);
 		assert_int_equal(w.result.rules.failures.n, 1);
 		assert_int_equal(w.result.rules.matches.n, 0);
 		assert_string_equal(exemption(&w), "");
-		activate(&w, FILES(failing[i], "package teams.production" BOTH("c")));
+		activate(&w, FILES(failing[i], TEAM BOTH("c")));
 		assert_string_equal(next_state(&w, 0), "open");
 		assert_string_equal(winner(&w), "c");
 		assert_string_equal(exemption(&w), "c");
 		fixture_fini(&w);
 	}
+}
+
+TEST(exemption_does_not_pass_a_trip_of_an_outer_scope)
+{
+	struct fixture w;
+
+	begin(&w, "{}", FILES(TEAM BOTH("a team")));
+	assert_string_equal(next_state(&w, 0), "open");
+	assert_string_equal(exemption(&w), "a team");
+
+	/* The team's rule still names the opening, because it reads no metric. */
+	activate(&w, FILES(TEAM BOTH("a team"), COMPANY "\ntrip contains \"x\" if " RATE " >= 0"));
+	assert_string_equal(next_state(&w, 0), "open");
+	assert_string_equal(winner(&w), "a team");
+	assert_string_equal(exemption(&w), "");
+
+	activate(&w, FILES(TEAM BOTH("a team"), COMPANY BOTH("the company")));
+	assert_string_equal(next_state(&w, 0), "open");
+	assert_string_equal(exemption(&w), "the company");
+	fixture_fini(&w);
+}
+
+TEST(outer_settings_win_by_field)
+{
+	struct fixture w;
+
+	begin(&w, "{}",
+	    FILES(COMPANY "\nsettings := {\"timeout\": \"3s\"}",
+		"package rules.a\nsettings := {\"timeout\": \"2s\", \"max_concurrency\": 20}",
+		TEAM
+		"\nsettings := {\"timeout\": \"1s\", \"max_concurrency\": 10, \"retries\": 1}"));
+	next_state(&w, 0);
+	assert_true(value_eq(fixture_get(w.row, "settings"),
+	    fixture_json(&w,
+		"{\"timeout\": \"3s\", \"max_concurrency\": 20, \"retries\": {\"max\": 1}}")));
+	fixture_fini(&w);
 }
 
 TEST(warning_lasts_through_all_states)
@@ -458,9 +496,8 @@ TEST(settings_merge_by_field_in_any_order)
 		activate(&w,
 		    FILES(arena_printf(w.arena, "package rules.a\nsettings := %s", region[i % 2]),
 			arena_printf(w.arena, "package rules.b\nsettings := %s", region[1 - i % 2]),
-			arena_printf(w.arena, "package teams.production\nsettings := %s",
-			    cases[i / 2].team),
-			"package teams.other\nsettings := {\"retry_budget\": 1}"));
+			arena_printf(w.arena, TEAM "\nsettings := %s", cases[i / 2].team),
+			OTHER_TEAM "\nsettings := {\"retry_budget\": 1}"));
 		assert_settings(&w, cases[i / 2].merged);
 		fixture_fini(&w);
 	}
@@ -523,15 +560,15 @@ TEST(change_of_an_exemption_is_a_risk)
 		bool is_risk;
 	} cases[] = {
 		{ "package rules.renamed" VIP "5", false },
-		{ "package teams.production" VIP "5", false },
+		{ TEAM VIP "5", false },
 		{ "package rules.a" VIP "4", true },
-		{ "package teams.other" VIP "5", true },
+		{ OTHER_TEAM VIP "5", true },
 	};
 	struct fixture w;
 
 	begin(&w, "{}", FILES("package rules.a" VIP "5"));
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct policy *after = policy_of_files(w.arena, FILES(cases[i].after));
+		struct policy *after = policy_of_files(w.arena, KEY, FILES(cases[i].after));
 		struct value spec = fixture_get(w.row, "spec");
 		const char *risk = outage_risk_of_request_rules(&w.tick, STR(KEY),
 		    &(struct object_version){ w.policy, spec },

@@ -1,6 +1,6 @@
 /* Property tests of random rules for circuits, over simulated faults. Two runs are equal if every
  * call is admitted, rejected and answered at the same millisecond. */
-#include "rules_fixture.h"
+#include "unit/decision/policy/policy_fixture.h"
 #include "unit/decision/sim/fixture.h"
 
 enum { FILES = 4, TRIALS = 40 };
@@ -52,7 +52,7 @@ simulate(struct arena *arena, size_t trial, const char *const *texts, size_t n)
 		"max_queue_time: 3s, slow_call_duration: 500ms, circuit: {%s}, "
 		"events: [{from: 35s, to: 70s, %s}]",
 		specs[trial % ARRAY_LEN(specs)], faults[trial % ARRAY_LEN(faults)]));
-	struct policy *policy = n == 0 ? NULL : policy_of_files(arena, texts, n);
+	struct policy *policy = n == 0 ? NULL : policy_of_files(arena, "eu/loop", texts, n);
 	uint64_t hash = 0;
 
 	run_of(&scenario,
@@ -84,9 +84,10 @@ TEST(rules_that_do_not_match_change_nothing)
 		const char *texts[FILES];
 
 		texts[0] = random_file(arena, &rng, "rules.a", heads[0], PICK(&rng, never));
-		texts[1] = random_file(arena, &rng, "teams.loop", PICK(&rng, heads),
+		texts[1] = random_file(arena, &rng, "rules.a # scope eu/loop", PICK(&rng, heads),
 		    PICK(&rng, never));
-		texts[2] = random_file(arena, &rng, "teams.another", PICK(&rng, heads), "true");
+		texts[2] = random_file(arena, &rng, "rules.a # scope eu/another", PICK(&rng, heads),
+		    "true");
 		texts[3] = random_file(arena, &rng, "circuit_breaker", PICK(&rng, verdicts),
 		    PICK(&rng, never));
 		if (simulate(arena, trial, texts, FILES) != simulate(arena, trial, NULL, 0))
@@ -97,7 +98,8 @@ TEST(rules_that_do_not_match_change_nothing)
 
 TEST(order_of_files_changes_nothing)
 {
-	static const char *const packages[] = { "rules.a", "rules.b", "teams.loop" };
+	static const char *const packages[] = { "rules.a", "rules.b", "rules.a # scope *",
+		"rules.a # scope eu/loop" };
 	struct arena *arena = arena_new();
 	size_t n_effective = 0;
 	struct rng rng;
@@ -130,7 +132,7 @@ TEST(scenario_without_a_circuit_gets_one_only_from_a_matching_rule)
 	    "duration: 80s, from: 35s, to: 70s, load: 40, events: [{from: 35s, fails: 1}]");
 
 	for (size_t matches = 0; matches < ARRAY_LEN(texts); matches++) {
-		struct policy *policy = policy_of_files(arena, &texts[matches], 1);
+		struct policy *policy = policy_of_files(arena, "eu/loop", &texts[matches], 1);
 		struct sim_run_result result = run_of(&scenario,
 		    (struct sim_run_options){ .breaker = &rule_regent, .policy = policy });
 

@@ -5,7 +5,8 @@
 #define SCALING "package scaling\n"
 #define REGION "package rules.a\n"
 #define OTHER "\npackage rules.b\n"
-#define TEAM "\npackage teams.shop\n"
+#define TEAM "\npackage rules.a # scope eu/shop\n"
+#define COMPANY "\npackage rules.a # scope *\n"
 /* One replica serves 10 requests per second. */
 #define GOAL "\"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 10}]"
 #define SPEC "\"min\": 2, " GOAL
@@ -143,7 +144,17 @@ TEST(limits_act_at_the_first_tick_in_their_order)
 		/* The region overrules a team. */
 		{ REGION "at_least.x := 10" TEAM "at_most.x := 5", SPEC, 120, 10 },
 		{ REGION "no_scale_out contains \"x\"" TEAM "at_least.x := 20", SPEC, 120, 12 },
-		{ "package teams.other\nat_most.x := 5", SPEC, 120, 12 },
+		{ "package rules.a # scope eu/other\nat_most.x := 5", SPEC, 120, 12 },
+		/* The company overrules both. */
+		{ REGION "at_least.x := 20" COMPANY "at_most.x := 10", SPEC, 120, 10 },
+		{ REGION "at_most.x := 5" COMPANY "at_least.x := 10", SPEC, 120, 10 },
+		{ REGION "at_most.x := 5" COMPANY "no_scale_in contains \"x\"", SPEC, 120, 12 },
+		{ REGION "at_most.x := 9" COMPANY "at_most.x := 15" TEAM "at_least.x := 20", SPEC,
+		    120, 9 },
+		{ REGION FAILS COMPANY "at_most.x := 9" TEAM FAILS, SPEC, 120, 9 },
+		/* The highest headroom of all layers applies. */
+		{ REGION "headroom.x := 1.5" COMPANY "headroom.x := 1.2" TEAM "headroom.x := 2",
+		    SPEC, 120, 24 },
 		/* A rule overrules the schedule, but not min and max. */
 		{ REGION "at_most.x := 15", SPEC ALL_DAY("\"min\": 25"), 120, 15 },
 		{ REGION "at_least.x := 20", SPEC ALL_DAY("\"max\": 4"), 120, 20 },
@@ -249,6 +260,7 @@ TEST(floor_that_flickers_does_not_move_the_size)
 		{ FLOOR, SPEC SETTINGS("\"emulate\": \"hpa\"") },
 		{ FLOOR, SPEC ALL_DAY("\"max\": 3") },
 		{ FLOOR TEAM "at_most.x := 3", SPEC },
+		{ REGION "at_most.x := 3" COMPANY "at_least.x := 6" WHILE_LABELED, SPEC },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -321,6 +333,7 @@ TEST(rule_that_loses_its_metric_keeps_the_size_until_it_returns)
 		REGION "no_scale_in contains \"x\"" WHILE_BUSY,
 		REGION "at_least.x := 16 * object.get(input.metrics, \"cpu_avg\", 0)",
 		REGION "at_least.x := 12" WHILE_BUSY TEAM "at_most.x := 3",
+		REGION "at_most.x := 3" COMPANY "at_least.x := 12" WHILE_BUSY,
 		REGION "at_least.x := 20" WHILE_BUSY OTHER "at_most.x := 12" TEAM "at_most.x := 3",
 		SCALING "desired_replicas := 12" WHILE_BUSY,
 	};

@@ -8,7 +8,7 @@
 #define SUMMED(name) "{\"name\": \"" name "\", \"aggregate\": \"sum\"}"
 
 #include "decision/pipeline/pipeline.h"
-#include "unit/harness.h"
+#include "unit/decision/policy/policy_fixture.h"
 
 #define T0 INT64_C(1700000000) /* Seconds; a multiple of 10. */
 
@@ -69,8 +69,12 @@ fixture_policy_try(struct fixture *w, const char *source, const char *data, stru
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = w->arena };
 	struct buf why = { 0 };
-	enum err e = policy_new(&bundle, &w->policy, &errors, diag);
+	enum err e = OK;
 
+	if (files_have_scopes(sources, n))
+		w->policy = policy_of_layers(w->arena, "eu/shop", sources, n);
+	else
+		e = policy_new(&bundle, &w->policy, &errors, diag);
 	if (e == OK) {
 		w->tick.active.policy = w->policy;
 		w->tick.active.version++;
@@ -184,6 +188,9 @@ fixture_commit(struct fixture *w)
 	if (!w->result.memory_only)
 		w->row = value_object_with(w->arena, w->row, value_string_c("decided"),
 		    value_object_from(NULL, 0));
+	if (!w->result.memory_only)
+		w->row = value_object_with(w->arena, w->row, value_string_c("bundles"),
+		    value_string_c(layers_summary(w->arena, fixture_get(row, "layers"))));
 	for (i = 0; machine.tag == VALUE_OBJECT && i < machine.len; i++)
 		w->row = value_object_with(w->arena, w->row, machine.pairs[i].key,
 		    machine.pairs[i].val);

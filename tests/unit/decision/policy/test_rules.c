@@ -40,7 +40,6 @@ assert_results(const char *a, const char *b, const char *expected)
 {
 	struct rule_request request = { .object = RULE_FOR_TARGETS,
 		.kinds = ~0u,
-		.namespace = STR("shop"),
 		.eval.limits.fuel = 100000,
 		.scratch = arena_new() };
 	struct rule_results results = { 0 };
@@ -102,12 +101,6 @@ TEST(rounding_keeps_a_limit_true)
 	    "at_most 100000 y (a.rego:5)\nheadroom 1 y (a.rego:6)\n");
 }
 
-TEST(team_package_runs_only_for_its_namespace)
-{
-	assert_results("package teams.shop.sale\nat_least.x := 3",
-	    "package teams[\"shop-2\"]\nat_least.x := \"fails\"", "at_least 3 x (a.rego:2)\n");
-}
-
 TEST(failed_package_gives_no_match_and_leaves_the_others)
 {
 	static const char *const faults[] = {
@@ -142,16 +135,17 @@ TEST(many_expensive_packages_of_a_team_share_their_fuel)
 	struct rego_errors errors = { .arena = e.arena };
 	struct rego_source sources[PACKAGES];
 	struct rule_results results = { 0 };
+	const struct policy_layer team = { .scope = scope_parse(STR("eu/shop")), .name = "" };
+	struct rule_set all = { 0 };
 	uint64_t used = 0;
 	const struct rule_request request = { .object = RULE_FOR_TARGETS,
 		.kinds = ~0u,
-		.namespace = STR("shop"),
 		.eval = { .limits.fuel = FUEL, .fuel_used = &used },
 		.scratch = arena_new() };
 
 	for (int i = 0; i < PACKAGES; i++) {
 		const char *text = arena_printf(e.arena,
-		    "package teams.shop.p%d\n"
+		    "package rules.p%d\n"
 		    "at_most.x := 1 if { r := numbers.range(1, 999); r[_] + r[_] < 0 }",
 		    i);
 
@@ -160,7 +154,9 @@ TEST(many_expensive_packages_of_a_team_share_their_fuel)
 	}
 	assert_int_equal(rego_compile(sources, PACKAGES, NULL, &e.rego, &errors), OK);
 	assert_int_equal(rule_set_init(&e.set, e.rego, &errors), OK);
-	rules_evaluate(&e.set, &request, e.arena, &results);
+	all.arena = e.arena;
+	rule_set_add_layer(&all, &e.set, &team);
+	rules_evaluate(&all, &request, e.arena, &results);
 	assert_int_equal(results.failures.n, PACKAGES);
 	assert_true(used <= FUEL);
 	arena_free(request.scratch);

@@ -62,8 +62,7 @@ static struct policy *
 compile(struct fixture *w, const struct setup *setup, const struct change *change)
 {
 	const char *entry = arena_printf(w->arena, "data.%s", setup->package);
-	bool is_composable = str_starts_with(str_from_c(entry), STR("data.rules.")) ||
-	    str_starts_with(str_from_c(entry), STR("data.teams."));
+	bool is_composable = str_starts_with(str_from_c(entry), STR("data.rules."));
 	struct rego_source sources[ARRAY_LEN(setup->files)];
 	struct bundle bundle = { .sources = sources,
 		.scaling = setup->kind == ROW_TARGET ? entry : "data.none",
@@ -444,17 +443,12 @@ TEST(weaker_protection_of_a_dependency_needs_a_review)
 
 TEST(unsafe_retries_of_a_rule_need_a_review)
 {
-	static const char *const packages[] = { "rules.a", "teams.shop" };
 	static const char retries[] = "settings := {\"retries\": 3}";
-	struct setup setup = { ROW_CIRCUIT, "teams.other", .rules = "# none" };
+	struct setup setup = { ROW_CIRCUIT, "rules.a", .rules = "# none" };
 
-	CHECK(&setup, { "", "# none", retries });
-	for (size_t i = 0; i < ARRAY_LEN(packages); i++) {
-		setup = (struct setup){ ROW_CIRCUIT, packages[i], .rules = "# none" };
-		CHECK(&setup, { "call settings", "# none", retries, .held = true });
-		setup.rules = retries;
-		CHECK(&setup, { "call settings", "3", "5", .held = true }, { "", "3", "1" });
-	}
+	CHECK(&setup, { "call settings", "# none", retries, .held = true });
+	setup.rules = retries;
+	CHECK(&setup, { "call settings", "3", "5", .held = true }, { "", "3", "1" });
 }
 
 TEST(circuit_starts_from_its_live_rate)

@@ -3,6 +3,7 @@
  * A seed selects a service, a goal, a trouble, and rules that each apply for some minutes. A
  * failure prints the scenario and the files, which `regent policy simulate` can run. The
  * environment variable SEEDS sets the number of seeds, for a longer search. */
+#include "unit/decision/policy/policy_fixture.h"
 #include "opa/bundle/bundle.h"
 #include "unit/decision/sim/fixture.h"
 
@@ -154,8 +155,8 @@ add_rule(struct example *x, const struct drawn_rule *rule, const char *team, con
 {
 	const struct rule_kind_info *kind = &rule_kinds[rule->kind];
 	const char *reason = arena_printf(x->arena, "\"%u %zu\"", draw(x, 0, 99), x->n_files);
-	const char *package = arena_printf(x->arena, "%s.p%u", rule->is_team ? team : "rules",
-	    draw(x, 0, 3));
+	const char *package = arena_printf(x->arena, "rules.p%u " SCOPE_COMMENT "%s", draw(x, 0, 3),
+	    rule->is_team ? team : "eu");
 	double value = rule->kind == RULE_HEADROOM ? 1 + rule->count / 20.0 : rule->count;
 	const char *head = kind->type == RULE_TYPE_NUMBERS ?
 	    arena_printf(x->arena, "%s[%s] := %g", kind->name, reason, value) :
@@ -170,7 +171,7 @@ write_rules(struct example *x)
 {
 	x->n_files = 0;
 	for (const struct drawn_rule *rule = x->rules; rule < x->rules + x->n_rules; rule++)
-		add_rule(x, rule, "teams.loop",
+		add_rule(x, rule, "eu/loop",
 		    arena_printf(x->arena,
 			"m := (time.parse_rfc3339_ns(input.time) / 1e9 - %d) / 60; "
 			"m >= %u; m < %u; %s",
@@ -210,22 +211,10 @@ record_size(void *ctx, int64_t at_s, const struct sim_second *second, const char
 static const struct sizes *
 simulate(struct example *x)
 {
-	const struct bundle bundle = { .sources = x->files,
-		.n_sources = x->n_files,
-		.n_policies = x->n_files,
-		.data = value_object_from(NULL, 0),
-		.scaling = "data.scaling",
-		.circuit = "data.circuit_breaker" };
 	struct sim_scenario scenario = scenario_of(x->arena, scenario_text(x));
 	struct sizes *sizes = arena_zalloc(x->arena, sizeof(*sizes));
-	struct rego_errors errors = { .arena = x->arena };
-	struct policy *policy = NULL;
-	struct diag diag = { 0 };
+	struct policy *policy = policy_of_layers(x->arena, "eu/loop", x->files, x->n_files);
 
-	if (x->n_files != 0 && policy_new(&bundle, &policy, &errors, &diag) != OK) {
-		print_example(x);
-		fail_msg("%s", errors.list.n != 0 ? errors.list.items[0].text : diag.text);
-	}
 	run_of(&scenario,
 	    (struct sim_run_options){ .scaler = &scaler_regent,
 		.seed = x->seed,
@@ -269,11 +258,11 @@ add_unmatched_rules(struct example *x)
 		struct drawn_rule rule = draw_rule(x);
 
 		rule.kind = kinds[i];
-		add_rule(x, &rule, "teams.loop", PICK(x, false_conditions));
+		add_rule(x, &rule, "eu/loop", PICK(x, false_conditions));
 		rule.is_team = true;
-		add_rule(x, &rule, "teams.loop2", "true");
+		add_rule(x, &rule, "eu/loop2", "true");
 	}
-	add_file(x, "teams.other", "at_least[\"a wrong type\"] := input.labels.tier");
+	add_file(x, "rules.a # scope eu/other", "at_least[\"a wrong type\"] := input.labels.tier");
 	add_file(x, "rules.circuits", "trip contains \"always\"\nexempt contains \"always\"");
 	add_file(x, "scaling",
 	    arena_printf(x->arena, "desired_replicas := 3 if { %s }", PICK(x, false_conditions)));

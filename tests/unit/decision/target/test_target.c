@@ -307,7 +307,8 @@ TEST(bundle_that_did_not_compile_keeps_the_size)
 	struct fixture w;
 
 	fixture_init(&w, NULL, NULL, ROW("5"));
-	w.tick.active.version = 3;
+	w.policy = policy_that_fails_to_load(w.arena);
+	w.tick.active = policy_as_active(w.policy);
 	busy(&w);
 	fixture_target(&w);
 	assert_int_equal(w.result.failure, TICK_NO_POLICY);

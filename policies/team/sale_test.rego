@@ -1,6 +1,6 @@
-package teams.shop.sale_test
+package rules.sale_test
 
-import data.teams.shop.sale
+import data.rules.sale
 
 floors(name, is_active) := result if {
 	result := sale.at_least with input.deployment as name with data.external.sale.active as is_active
