@@ -156,7 +156,7 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     assert f"{scaled[1]}  {scaled[2]}" in decisions
     assert (
         '-> 9  the rule "the sale" (demo/shop: sale.rego:3) asks for at least 12, '
-        'but the rule "database connections" (database.rego:3) allows at most 9\n'
+        'but the rule "database connections" (*: database.rego:3) allows at most 9\n'
     ) in decisions
     os.killpg(demo.process.pid, signal.SIGINT)
     demo.assert_ends_cleanly(0)

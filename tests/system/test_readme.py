@@ -72,8 +72,8 @@ def test_every_command_of_the_tutorial_succeeds(tmp_path):
     assert "queue_depth is 450 with a target of 100 per replica" in output
     assert "data.regent.scaling.desired_replicas" in output
     assert "PASS: " in output
-    assert '"a critical service" (critical.rego:3) asks for at least 6' in output
-    assert '"database connections" (database.rego:3) allows at most 8' in output
+    assert '"a critical service" (eu: critical.rego:3) asks for at least 6' in output
+    assert '"database connections" (eu: database.rego:3) allows at most 8' in output
 
 
 def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
@@ -94,7 +94,7 @@ def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
     """
     output = run_script(script, tmp_path)
     assert code_blocks("src/docs/guides/policies.md", "text")[0] in output  # The matches.
-    assert "checkout: 6 replicas: a critical service (critical.rego:3)" in output
+    assert "checkout: 6 replicas: a critical service (eu: critical.rego:3)" in output
     _change, reason = code_blocks("README.md", "text")[0].strip().split("  ")
     assert reason in output
 

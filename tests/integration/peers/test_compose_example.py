@@ -173,7 +173,7 @@ def test_tour_of_the_readme(visitor):
     visitor.follow("Change the policy")
     visitor.wait_for_shops(lambda count: count == 6, 60)
     explanation = visitor.shell("regent explain target shop")
-    assert "6 replicas: connections to payments (payments.rego:4)" in explanation
+    assert "6 replicas: connections to payments (local: payments.rego:4)" in explanation
     assert "the sale (local: sale.rego:6)" in explanation
     visitor.follow("Roll it back")
     visitor.wait_for_shops(lambda count: count <= 4, CYCLE_S)
