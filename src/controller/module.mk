@@ -189,6 +189,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/replica/replica.h \
 	src/controller/rollout/driver.c \
 	src/controller/rollout/driver.h \
+	src/controller/rollout/live.c \
+	src/controller/rollout/live.h \
 	src/controller/rollout/backtest.c \
 	src/controller/rollout/backtest.h \
 	src/controller/rpc/admin_server.c \

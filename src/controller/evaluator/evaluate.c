@@ -6,7 +6,7 @@
 #include "controller/evaluator/status_cache.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
-#include "controller/rollout/driver.h"
+#include "controller/rollout/live.h"
 #include "decision/limits/group_budget.h"
 #include "storage/state/args.h"
 
@@ -128,19 +128,42 @@ evaluate_target(struct walk *walk, struct value row, struct arena *arena,
 	call_graph_note(graph, outcome->key, job->is_event, &outcome->result);
 }
 
-/* Evaluates one object and returns the outcome, in the job's arena. `rollout`
- * is NULL if the tick has already compared the object with the candidate. */
+/* Returns the rollouts as of the walk's snapshot. */
+static struct live_rollouts *
+get_rollouts(const struct walk *walk)
+{
+	struct evaluator *evaluator = walk->job->evaluator;
+
+	live_rollouts_sync(evaluator->rollouts, walk->view, evaluator->n_snapshots);
+	return evaluator->rollouts;
+}
+
+static bool
+is_in_rollout(const struct walk *walk, struct str key)
+{
+	return live_rollouts_find(get_rollouts(walk), key) != NULL;
+}
+
+/* Evaluates one object and returns the outcome, in the job's arena. `region`
+ * is NULL if the tick has already compared the object with a rollout's candidate. */
 static struct tick_outcome
-decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct str key,
+decide_one(struct walk *walk, const struct region *region, struct value row, struct str key,
     struct arena *arena)
 {
 	struct tick_job *job = walk->job;
 	struct tick *tick = &walk->tick;
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
 	struct tick_outcome outcome = { .key = key, .recorded_inputs = VALUE_UNDEF };
+	struct live_rollout *rollout = region == NULL ? NULL :
+							live_rollouts_find(get_rollouts(walk), key);
 
 	if (rollout != NULL)
-		rollout_begin(rollout, kind, row, key, tick);
+		live_rollout_begin(rollout,
+		    &(struct rollout_catalog){
+			walk->view, &region->catalog, region->catalog_digest },
+		    (struct rollout_subject){
+			.kind = kind, .row = row, .key = key, .observed = &outcome.observed },
+		    tick);
 	outcome.active = tick->active;
 	/* The mutex is held for one object at a time, so that reports are
 	 * ingested in between. */
@@ -151,9 +174,8 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct 
 	} else {
 		evaluate_target(walk, row, arena, &outcome);
 	}
-	if (rollout != NULL && rollout->analysis != NULL && tick_job_is_tick(job) &&
-	    !rollout_analysis_has_counted(rollout->analysis, tick))
-		rollout_analysis_compare(rollout->analysis, &outcome.result, tick, arena);
+	if (rollout != NULL && tick_job_is_tick(job))
+		live_rollouts_compare(job->evaluator->rollouts, key, &outcome.result, tick, arena);
 	tick->shadow = NULL;
 	if (job->records_inputs && value_defined(outcome.result.row) && !outcome.result.memory_only)
 		outcome.recorded_inputs = pipeline_record(tick,
@@ -211,7 +233,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 	    (has_namespaces && !check_budget(job, own, region_key_scope(key), key)))
 		return false;
 	begin_ns = clock_thread_ns(); /* CPU time, so that a busy host does not count */
-	outcome = decide_one(walk, &region->rollout, row, key, arena);
+	outcome = decide_one(walk, region, row, key, arena);
 	vec_push(&job->outcomes, outcome);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns[job->kind] += spent_ns;
@@ -258,24 +280,35 @@ store_documents(const struct tick_job *job)
 	}
 }
 
-/* Applies the rollout rules of every region and collects the resulting commands. */
+/* Charges the time for judging a team's rollout, which includes its `deny` rules, to that team. */
 static void
-evaluate_rollouts(struct tick_job *job, struct state_view *view, const struct tick *tick)
+charge_rollout(struct tick_job *job, struct scope scope, int64_t spent_ns)
 {
-	struct map *regions = &job->evaluator->regions;
-	struct map_entry *entry;
+	struct region *region = map_get(&job->evaluator->regions, scope.region);
+	struct str name = str_from_c(scope_text(job->arena, scope));
+	struct namespace *namespace = region == NULL ? NULL : map_get(&region->namespaces, name);
 
-	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
-		struct region *region = entry->data;
+	if (namespace != NULL && namespace->budgets[job->kind].tick == job->number)
+		charge_budget(region, &namespace->budgets[job->kind], name, STR(""), spent_ns);
+}
+
+/* Judges each rollout that is not paused, and collects the resulting commands. */
+static void
+evaluate_rollouts(const struct walk *walk)
+{
+	const struct live_rollouts *rollouts = get_rollouts(walk);
+	struct tick_job *job = walk->job;
+	struct live_rollout *rollout;
+
+	for (size_t i = 0; (rollout = live_rollouts_next(rollouts, &i)) != NULL;) {
 		struct state_command commands[ROLLOUT_COMMANDS_MAX];
+		int64_t begin_ns = clock_thread_ns();
+		size_t n = live_rollout_judge(rollout, walk->view, &walk->tick, job->arena,
+		    commands);
 
-		if (region->snapshot != job->evaluator->n_snapshots)
-			region_refresh(region, view); /* the region has only circuits */
-		for (size_t
-			 n = rollout_evaluate(&region->rollout, view, tick, job->arena, commands),
-			 k = 0;
-		     k < n; k++)
+		for (size_t k = 0; k < n; k++)
 			avec_push(job->arena, &job->commands, commands[k]);
+		charge_rollout(job, live_rollout_scope(rollout), clock_thread_ns() - begin_ns);
 	}
 }
 
@@ -407,7 +440,7 @@ decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
 
 	row_object_ref_read(row, &ref);
 	result = decide_object(walk, row, &ref, arena);
-	entry->quiet_until_s = result == NULL || region->rollout.analysis != NULL ?
+	entry->quiet_until_s = result == NULL || is_in_rollout(walk, entry->key) ?
 	    0 :
 	    result->quiet_until_s;
 	entry->policy_serial =
@@ -429,7 +462,7 @@ scan_circuit(void *data, struct value row, struct arena *arena)
 	region = region_cache_get(job, walk->view, region_key_region(circuit.key));
 	policy = region_object_policy(job, walk->view, region, circuit.key);
 	if (entry->revision == circuit.revision && entry->policy_serial == policy->serial &&
-	    !circuit.stop.known && region->rollout.analysis == NULL && is_quiet(walk, entry))
+	    !circuit.stop.known && !is_in_rollout(walk, circuit.key) && is_quiet(walk, entry))
 		avec_push(job->arena, &job->skipped,
 		    str_from_c(arena_strdup(job->arena, entry->key.p)));
 	else
@@ -560,9 +593,7 @@ decide_event(struct walk *walk, struct str key, struct arena *arena)
 			return;
 	if (state_get(walk->view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT, key, arena,
 		&row, NULL) != OK ||
-	    (is_target &&
-		region_cache_get(job, walk->view, region_key_region(key))->rollout.analysis !=
-		    NULL))
+	    (is_target && is_in_rollout(walk, key)))
 		return;
 	if (is_target)
 		read_circuits(walk);
@@ -701,7 +732,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 		collect_cpu_usage(job);
 		expire_stops(job, view);
 		if (targets) {
-			evaluate_rollouts(job, view, tick);
+			evaluate_rollouts(&walk);
 			sweep_forecasters(job->evaluator, job->number);
 			rollup_recorder_add(&job->evaluator->recorder, job,
 			    tick->period_ns / NS_PER_S);
@@ -717,34 +748,29 @@ struct value
 evaluator_explain_circuit(struct windows *windows, struct state_view *view, struct value row,
     struct arena *arena, struct rule_results *ret_rules)
 {
-	struct region region = { .quiet = true };
+	struct policy_cache *cache;
 	struct policy_active active;
 	struct policy *policy;
 	struct tick_result result;
+	struct catalog catalog;
 	struct tick tick;
 	struct row_object_ref ref;
-	struct state_key parts;
-	struct diag diag = { 0 };
 
 	row_object_ref_read(row, &ref);
-	if (state_key_parse(ref.key, &parts, &diag) != OK)
+	if (state_catalog(view, scope_parse(ref.key), arena, &catalog, NULL) != OK)
 		return VALUE_UNDEF;
-	region.name = mem_memdup0(parts.region.p, parts.region.len);
-	region.cache = policy_cache_new();
-	region_refresh(&region, view);
-	policy = policy_cache_get(region.cache, &region.catalog, scope_parse(ref.key),
-	    stored_blob_reader(view));
+	rollout_apply_canary(view, ref.key, row, arena, &catalog);
+	cache = policy_cache_new();
+	policy = policy_cache_get(cache, &catalog, scope_parse(ref.key), stored_blob_reader(view));
 	active = policy_as_active(policy);
 	tick = tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S, &active);
-	rollout_begin(&region.rollout, ROW_CIRCUIT, row, ref.key, &tick);
 	tick.explain = true;
 	windows_lock(windows);
 	pipeline_circuit(&tick, row, arena, &result);
 	windows_unlock(windows);
 	*ret_rules = rule_results_copy(arena, &result.rules);
 	policy_free(policy);
-	region_fini(&region);
-	policy_cache_free(region.cache);
+	policy_cache_free(cache);
 	return result.explanation;
 }
 
@@ -784,9 +810,11 @@ static void
 subscribe_row(void *data, struct value row, struct arena *arena)
 {
 	struct walk *walk = data;
+	const struct policy *compared[SCOPE_LEVELS];
 	struct region *region;
 	struct row_object_ref ref;
 	struct state_key parts;
+	size_t n;
 
 	row_object_ref_read(row, &ref);
 	if (state_key_parse(ref.key, &parts, NULL) != OK)
@@ -797,8 +825,11 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 	call_graph_builder_add(walk->graph, walk->kind, row);
 	subscribe_policy(walk, region_object_policy(walk->job, walk->view, region, ref.key)->policy,
 	    row, arena);
-	if (region->rollout.policy != NULL)
-		subscribe_policy(walk, region->rollout.policy, row, arena);
+	n = live_rollouts_policies(get_rollouts(walk),
+	    &(struct rollout_catalog){ walk->view, &region->catalog, region->catalog_digest },
+	    ref.key, compared);
+	for (size_t i = 0; i < n; i++)
+		subscribe_policy(walk, compared[i], row, arena);
 }
 
 static enum err

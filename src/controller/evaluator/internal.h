@@ -110,6 +110,7 @@ struct evaluator {
 	struct circuit_index circuit_index; /* owned by the worker */
 	uint64_t n_snapshots; /* of the state, opened so far; owned by the worker */
 	struct policy_cache *policies; /* of all regions; owned by the worker */
+	struct live_rollouts *rollouts; /* of all scopes; owned by the worker */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
 	struct rollup_recorder recorder; /* of the same term; owned by the worker */

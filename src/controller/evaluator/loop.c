@@ -8,6 +8,7 @@
 #include "controller/evaluator/internal.h"
 #include "controller/evaluator/tick_metrics.h"
 #include "controller/evaluator/status_cache.h"
+#include "controller/rollout/live.h"
 #include "controller/runtime/region_limits.h"
 
 enum {
@@ -470,6 +471,7 @@ evaluator_start(const struct runtime *rt, struct replica *replica, struct window
 		.events = { event_queue_new(), event_queue_new() },
 		.policies = policy_cache_new(),
 		.services_arena = arena_new() };
+	evaluator->rollouts = live_rollouts_new(evaluator->policies);
 	evaluator->scheduler.period_ns[TICK_CIRCUITS] = (int64_t)rt->config->circuit_ms * NS_PER_MS;
 	evaluator->scheduler.period_ns[TICK_TARGETS] = (int64_t)rt->config->scale_ms * NS_PER_MS;
 	evaluator->gauges = tick_metrics_new(rt->metrics);

@@ -56,8 +56,7 @@ update_policy(struct region *region, struct state_view *view, struct scope scope
 		policy_free(policy);
 		return;
 	}
-	if (!region->quiet)
-		log_layers(scope, own->policy, policy);
+	log_layers(scope, own->policy, policy);
 	policy_free(own->policy);
 	own->policy = policy;
 	own->serial = ++region->n_policies;
@@ -93,18 +92,10 @@ void
 region_refresh(struct region *region, struct state_view *view)
 {
 	struct scope scope = REGION_SCOPE(str_from_c(region->name));
-	struct arena *arena = arena_new();
-	struct value row = VALUE_UNDEF;
-	struct row_active active;
 
 	read_catalog(region, view);
 	update_policy(region, view, scope, &region->own);
 	region->active = policy_as_active(region->own.policy);
-	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""), arena, &row,
-	    NULL));
-	row_active_read(row, &active);
-	rollout_sync(&region->rollout, view, &active, &region->active);
-	arena_free(arena);
 }
 
 static void
@@ -124,7 +115,6 @@ region_fini(struct region *region)
 	for (size_t i = 0; (entry = map_next(&region->namespaces, &i)) != NULL;)
 		namespace_free(entry->data);
 	map_fini(&region->namespaces);
-	rollout_fini(&region->rollout);
 	policy_free(region->own.policy);
 	for (size_t k = 0; k < TICK_KINDS; k++)
 		cpu_budget_fini(&region->budgets[k]);

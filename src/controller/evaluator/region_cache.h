@@ -1,11 +1,11 @@
-/* What the evaluator keeps about each region and its namespaces between jobs: their policies, the
- * rollout, and the CPU budgets. Only the tick's worker uses them. */
+/* What the evaluator keeps about each region and its namespaces between jobs: their policies and
+ * their CPU budgets. Only the tick's worker uses them. */
 #pragma once
 
 #include "controller/evaluator/cpu_budget.h"
 #include "controller/evaluator/internal.h"
 #include "controller/replica/history_writer.h"
-#include "controller/rollout/driver.h"
+#include "decision/policy/policy_cache.h"
 
 struct scope_policy { /* The policy of a region or a namespace. */
 	struct policy *policy; /* NULL without a bundle. A namespace has one only with its own. */
@@ -33,12 +33,10 @@ struct region {
 	uint64_t snapshot; /* number of the snapshot that the catalog was read from */
 	struct scope_policy own;
 	struct policy_active active; /* for `own` */
-	struct rollout rollout;
 	struct history_writer *history; /* NULL if history is disabled */
 	uint64_t job; /* number of the last job that used the region */
 	uint64_t tick[TICK_KINDS]; /* number of the last tick that found an object in it */
 	int64_t spent_ns[TICK_KINDS]; /* CPU time in the current tick */
-	bool quiet; /* for an explanation: do not log activations */
 	struct cpu_budget budgets[TICK_KINDS];
 	int64_t costliest_ns[TICK_KINDS]; /* CPU time of the tick's costliest namespace */
 	struct map namespaces; /* REGION/NAMESPACE -> struct namespace */
@@ -46,7 +44,7 @@ struct region {
 	bool recorded; /* the current job recorded the inputs of a decision */
 };
 
-/* Reads the region's catalog, and updates its own policy and its rollout. */
+/* Reads the region's catalog, and updates its own policy. */
 void region_refresh(struct region *region, struct state_view *view);
 
 /* Frees the contents of a region. */

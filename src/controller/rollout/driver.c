@@ -1,103 +1,40 @@
-/* Drives the steps of a rollout that follow the backtest: shadow, canary and the watch. */
+/* Reads what a rollout compares, and builds the commands that advance it. */
 #include "controller/rollout/driver.h"
 
 #include "controller/bundles/signature.h"
-#include "controller/replica/eval_inputs.h"
 #include "storage/state/args.h"
+#include "storage/state/rollout.h"
 
 /* The second version */
 
-void
-rollout_fini(struct rollout *rollout)
-{
-	rollout_analysis_free(rollout->analysis);
-	policy_free(rollout->policy);
-	arena_free(rollout->arena);
-	*rollout = (struct rollout){ .arena = NULL };
-}
-
-static struct row_version
-get_version(struct state_view *view, struct str region, uint64_t number, struct arena *arena)
-{
-	struct value row = VALUE_UNDEF;
-	struct row_version version;
-
-	IGNORE_RESULT(state_get(view, STATE_TABLE_VERSION,
-	    str_from_c(arena_printf(arena, STR_FMT "/%llu", STR_ARG(region),
-		(unsigned long long)number)),
-	    arena, &row, NULL));
-	row_version_read(row, &version);
-	return version;
-}
-
-static void
-load_policy(struct rollout *rollout, struct state_view *view, uint64_t number)
-{
-	struct str region = rollout->active.region;
-	struct arena *arena = arena_new();
-	struct row_version version = get_version(view, region, number, arena);
-	const struct row_active bundle = { .sha256 = version.sha256, .size = version.size };
-	struct rego_errors errors = { .arena = arena };
-	struct value external = VALUE_UNDEF;
-	struct diag diag = { 0 };
-	enum err e = state_external(view, region, arena, &external, rollout->external, &diag);
-
-	policy_free(rollout->policy);
-	rollout->policy = NULL;
-	if (e == OK)
-		e = compile_active_bundle(view, &bundle, external, &rollout->policy, &errors,
-		    &diag);
-	if (e != OK)
-		log_error("cannot compile version for rollout: region=" STR_FMT
-			  " version=%llu error=%s",
-		    STR_ARG(region), (unsigned long long)number,
-		    errors.list.n != 0 ? errors.list.items[0].text : diag.text);
-	rollout->other = (struct policy_active){ .policy = rollout->policy,
-		.version = number,
-		.activation = rollout->active.rollout.activation,
-		.external = rollout->external };
-	arena_free(arena);
-}
-
-void
-rollout_sync(struct rollout *rollout, struct state_view *view, const struct row_active *active,
-    const struct policy_active *current)
+struct catalog_bundle
+rollout_other_bundle(struct state_view *view, const struct row_active *active, struct arena *arena)
 {
 	const struct row_rollout *row = &active->rollout;
-	bool watching = state_rollout_is_watching(row);
-	uint64_t number = watching ? row->baseline : row->version;
+	struct catalog_bundle bundle = { .scope = SCOPE_OF(*active),
+		.version = row->version,
+		.activation = row->activation,
+		.sha256 = row->sha256 };
+	struct row_version baseline = { .sha256 = STR("") };
 
-	if (!watching && (!state_rollout_in_progress(row) || row->step == ROW_STEP_REPLAY)) {
-		rollout_fini(rollout);
-		return;
-	}
-	arena_free(rollout->arena);
-	rollout->arena = arena_new();
-	row_active_read(value_copy(rollout->arena, active->raw), &rollout->active);
-	if (rollout->other.activation != row->activation || rollout->other.version != number ||
-	    strcmp(rollout->external, current->external) != 0)
-		load_policy(rollout, view, number);
-	if (rollout->analysis == NULL)
-		rollout->analysis = rollout_analysis_new();
-	rollout_analysis_sync(rollout->analysis, row, watching ? &rollout->other : current,
-	    watching ? current : &rollout->other);
+	if (!state_rollout_is_watching(row))
+		return bundle;
+	if (row->baseline != 0)
+		IGNORE_RESULT(state_get_version(view, bundle.scope, row->baseline, arena, &baseline,
+		    NULL));
+	bundle.version = row->baseline;
+	bundle.sha256 = baseline.sha256;
+	return bundle;
 }
 
 void
-rollout_begin(struct rollout *rollout, enum row_object kind, struct value row, struct str key,
-    struct tick *tick)
+rollout_apply_canary(struct state_view *view, struct str key, struct value row, struct arena *arena,
+    struct catalog *catalog)
 {
-	const struct row_rollout *stored = &rollout->active.rollout;
+	struct row_active active = state_rollout_of_object(view, key, arena);
 
-	tick->shadow = NULL;
-	if (rollout->analysis != NULL)
-		rollout_analysis_begin(rollout->analysis,
-		    &(const struct rollout_subject){ .kind = kind,
-			.row = row,
-			.key = key,
-			.treated = state_rollout_is_watching(stored) ||
-			    state_rollout_controls(stored, key, row) },
-		    tick);
+	if (state_rollout_controls(&active.rollout, key, row))
+		catalog_set_bundle(arena, catalog, rollout_other_bundle(view, &active, arena));
 }
 
 /* Advancing the rollout */
@@ -170,11 +107,12 @@ fit_comparison(struct arena *arena, const struct rollout_judgment *judgment)
 }
 
 size_t
-rollout_build_commands(struct str region, const struct row_rollout *row,
+rollout_build_commands(struct scope scope, const struct row_rollout *row,
     const struct rollout_judgment *judgment, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
-	struct value region_value = value_copy(arena, value_string(region));
+	struct value region = value_copy(arena, value_string(scope.region));
+	struct value namespace = value_copy(arena, wire_text(scope.namespace));
 	struct value activation = wire_u64(arena, row->activation);
 	struct value step = row_enum_value(ROW_ENUM_step, (int)row->step);
 	struct value verdict = row_enum_value(ROW_ENUM_verdict, (int)judgment->verdict);
@@ -182,70 +120,57 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 
 	ret[0] = (struct state_command){ .kind = STATE_RECORD_COMPARISON,
 		.args = wire_object(arena,
-		    ARGS_FIELDS(record_comparison, .region = region_value, .activation = activation,
-			.step = step, .comparison = fit_comparison(arena, judgment),
+		    ARGS_FIELDS(record_comparison, .region = region, .namespace = namespace,
+			.activation = activation, .step = step,
+			.comparison = fit_comparison(arena, judgment),
 			.canary = judgment->canary)) };
 	if (!changes_phase(row, judgment->verdict))
 		return 1;
 	if (phase != ROW_IN_PROGRESS && judgment->reason != NULL)
-		log_warn("rollout step did not pass: region=" STR_FMT " version=%llu step=" STR_FMT
+		log_warn("rollout step did not pass: scope=" SCOPE_FMT " version=%llu step=" STR_FMT
 			 " verdict=" STR_FMT " reason=%s",
-		    STR_ARG(region), (unsigned long long)row->version, STR_ARG(value_str(step)),
+		    SCOPE_ARG(scope), (unsigned long long)row->version, STR_ARG(value_str(step)),
 		    STR_ARG(value_str(verdict)), judgment->reason);
 	ret[1] = (struct state_command){ .kind = STATE_RECORD_VERDICT,
 		.args = wire_object(arena,
-		    ARGS_FIELDS(record_verdict, .region = region_value, .activation = activation,
-			.step = step, .to = row_enum_value(ROW_ENUM_phase, (int)phase),
-			.verdict = verdict, .text = reason_value(arena, judgment->reason))) };
+		    ARGS_FIELDS(record_verdict, .region = region, .namespace = namespace,
+			.activation = activation, .step = step,
+			.to = row_enum_value(ROW_ENUM_phase, (int)phase), .verdict = verdict,
+			.text = reason_value(arena, judgment->reason))) };
 	return 2;
 }
 
 const char *
-rollout_check_signature(struct state_view *view, struct str region, struct str sha256,
+rollout_check_signature(struct state_view *view, struct scope scope, struct str sha256,
     struct arena *arena)
 {
 	struct diag diag = { 0 };
 
-	if (signature_check_stored(view, REGION_SCOPE(region), sha256, NULL, &diag) == OK)
+	if (signature_check_stored(view, scope, sha256, NULL, &diag) == OK)
 		return NULL;
 	utf8_sanitize(diag.text);
 	return arena_strdup(arena, diag.text);
 }
 
-/* Keeps a version whose signature is no longer valid from gaining control. */
-static void
-check_signatures(const struct row_active *active, struct state_view *view, struct arena *arena,
-    struct rollout_judgment *judgment)
+void
+rollout_check_judgment(struct state_view *view, const struct row_active *active,
+    struct arena *arena, struct rollout_judgment *judgment)
 {
 	const struct row_rollout *row = &active->rollout;
 	bool watching = state_rollout_is_watching(row);
-	const char *problem;
+	const char *problem = NULL;
+	struct catalog_bundle other;
 
 	if (!changes_phase(row, judgment->verdict) ||
 	    (judgment->verdict == ROW_VERDICT_FAILED) != watching)
 		return;
-	problem = rollout_check_signature(view, active->region,
-	    !watching ? row->sha256 :
-			get_version(view, active->region, row->baseline, arena).sha256,
-	    arena);
+	other = rollout_other_bundle(view, active, arena);
+	if (other.version != 0)
+		problem = rollout_check_signature(view, other.scope, other.sha256, arena);
 	if (problem == NULL)
 		return;
 	judgment->verdict = watching ? ROW_VERDICT_INCONCLUSIVE : ROW_VERDICT_FAILED;
 	judgment->reason = !watching ?
 	    problem :
 	    arena_printf(arena, "%s; cannot roll back: %s", judgment->reason, problem);
-}
-
-size_t
-rollout_evaluate(struct rollout *rollout, struct state_view *view, const struct tick *tick,
-    struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX])
-{
-	struct rollout_judgment judgment;
-
-	if (rollout->analysis == NULL || rollout_analysis_has_counted(rollout->analysis, tick))
-		return 0;
-	rollout_analysis_judge(rollout->analysis, tick, arena, &judgment);
-	check_signatures(&rollout->active, view, arena, &judgment);
-	return rollout_build_commands(rollout->active.region, &rollout->active.rollout, &judgment,
-	    arena, ret);
 }

@@ -110,6 +110,7 @@ void layer_free_queries(struct layer *layer);
 
 struct policy {
 	struct arena *arena; /* Owns this struct. */
+	atomic_uint extra_refs; /* From policy_ref(). */
 	struct layer *layers[SCOPE_LEVELS]; /* NULL for a scope without a bundle. */
 	const struct layer *scaling, *circuit, *request; /* As from policy_scaling_layer(). */
 	struct rule_set rule_set; /* Of all layers. */

@@ -1,5 +1,6 @@
 /* Combines the layers of an object into its policy. */
 #include "decision/policy/internal.h"
+#include "decision/policy/policy_cache.h"
 
 /* Returns the layer that supplies an entry point. A region's bundle that could not be loaded may
  * have replaced it, so that of "*" must not take over. */
@@ -102,10 +103,20 @@ policy_compose(const struct policy *const parts[SCOPE_LEVELS])
 	return policy_combine(arena_new(), layers);
 }
 
+struct policy *
+policy_ref(const struct policy *policy)
+{
+	struct policy *shared = (struct policy *)(uintptr_t)policy;
+
+	if (shared != NULL)
+		atomic_fetch_add(&shared->extra_refs, 1);
+	return shared;
+}
+
 void
 policy_free(struct policy *policy)
 {
-	if (policy == NULL)
+	if (policy == NULL || atomic_fetch_sub(&policy->extra_refs, 1) != 0)
 		return;
 	for (int level = 0; level < SCOPE_LEVELS; level++)
 		layer_unref(policy->layers[level]);

@@ -47,6 +47,9 @@ struct policy *policy_cache_get(struct policy_cache *cache, const struct catalog
 struct policy *policy_cache_get_recorded(struct policy_cache *cache, struct value layers,
     struct blob_reader reader);
 
+/* Returns `policy`, which may be NULL, and keeps it alive until one more call of policy_free(). */
+struct policy *policy_ref(const struct policy *policy);
+
 /* Frees the layers and the documents that no policy uses any more. */
 void policy_cache_sweep(struct policy_cache *cache);
 

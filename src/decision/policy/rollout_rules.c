@@ -21,7 +21,8 @@ policy_comparison_value(struct arena *arena, const struct row_rollout_comparison
 	return value_object_from(pairs, n);
 }
 
-/* Evaluates the `deny` rule, whose input is the whole rollout. */
+/* Evaluates the `deny` rule, whose input is the whole rollout. An error quotes no source line,
+ * because the rollout may be that of an inner scope. */
 static const char *
 check_deny_rule(const struct layer *layer, const struct row_rollout *rollout, int64_t tick_ns,
     struct arena *arena)
@@ -40,6 +41,8 @@ check_deny_rule(const struct layer *layer, const struct row_rollout *rollout, in
 	if (rego_eval_value(layer->queries[QUERY_ROLLOUT], &eval, errors.arena, &deny, &errors) !=
 	    OK) {
 		buf_add_c(&text, POLICY_ROLLOUT " failed: ");
+		for (size_t i = 0; i < errors.list.n; i++)
+			errors.list.items[i].line.p = NULL;
 		rego_errors_format(&errors, &text);
 	}
 	for (uint32_t i = 0; (deny.tag == VALUE_SET || deny.tag == VALUE_ARRAY) && i < deny.len;
@@ -50,6 +53,8 @@ check_deny_rule(const struct layer *layer, const struct row_rollout *rollout, in
 		else
 			value_to_json(deny.items[i], JSON_COMPACT, &text);
 	}
+	if (text.len != 0 && layer->info.name[0] != '\0')
+		buf_printf(&text, " (a rule of %s)", layer->info.name);
 	line = text.len == 0 ? NULL : one_line(arena, buf_str(&text));
 	buf_fini(&text);
 	arena_free(errors.arena);

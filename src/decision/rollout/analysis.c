@@ -3,6 +3,7 @@
 #include "decision/rollout/analysis.h"
 
 #include "api/wire/wire.h"
+#include "decision/policy/policy_cache.h"
 #include "decision/rollout/canary.h"
 #include "decision/rollout/comparison.h"
 #include "decision/rollout/outcomes.h"
@@ -14,6 +15,9 @@ enum {
 	SUSPECT_WAIT_S = 90, /* Time to confirm a suspicion, however late it arises. */
 	CONTROL_SAMPLE_S = 5, /* For the outcomes of untreated circuits. */
 	FORGET_S = 120, /* An object that is not decided for this long was deleted. */
+	/* An object that an outer scope has changed is left out for this long, or for the length of
+	 * a shorter step. Its past then consists of calls after the change. */
+	SETTLE_S = 120,
 	/* Limits for each tick, so that stress tests do not delay decisions. */
 	STRESS_TARGETS_MAX = 32,
 	STRESS_CIRCUITS_MAX = 8,
@@ -25,6 +29,9 @@ struct tracked_object {
 	int64_t seen_s, sampled_s;
 	bool stopped; /* An emergency stop covers it, so it shows nothing about the candidate. */
 	enum { STRESS_NOT_RUN, STRESS_RUN_IDLE, STRESS_RUN } stress;
+	struct policy *baseline, *candidate; /* Those of its last decision. */
+	bool has_policies;
+	int64_t left_out_until_s; /* Another scope has changed it. INT64_MAX = for good. */
 	char key[];
 };
 
@@ -36,6 +43,9 @@ struct rollout_analysis {
 	struct outcomes *outcomes;
 	struct map objects; /* Key -> struct tracked_object. */
 	struct comparison_subject subject; /* The object that is being decided. */
+	const struct pipeline_observed *observed; /* Of that object. */
+	enum scope_level level;
+	unsigned n_sharing;
 	uint64_t seconds; /* Of the step, under all leaders. */
 	uint64_t unsuspected_s; /* `seconds` when no check last had a suspicion. */
 	unsigned ticks; /* Of the step, in this analysis. */
@@ -54,12 +64,20 @@ rollout_analysis_new(void)
 }
 
 static void
+tracked_free(struct tracked_object *tracked)
+{
+	policy_free(tracked->baseline);
+	policy_free(tracked->candidate);
+	mem_free(tracked);
+}
+
+static void
 forget_objects(struct rollout_analysis *a)
 {
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(&a->objects, &i)) != NULL;)
-		mem_free(entry->data);
+		tracked_free(entry->data);
 	map_fini(&a->objects);
 	outcomes_free(a->outcomes);
 }
@@ -93,7 +111,7 @@ start_step(struct rollout_analysis *a)
 
 void
 rollout_analysis_sync(struct rollout_analysis *a, const struct row_rollout *row,
-    const struct policy_active *baseline, const struct policy_active *candidate)
+    enum scope_level level, unsigned n_sharing)
 {
 	struct arena *previous = a->arena;
 	bool new_step = row->step != a->row.step;
@@ -104,8 +122,8 @@ rollout_analysis_sync(struct rollout_analysis *a, const struct row_rollout *row,
 	row_rollout_read(value_copy(a->arena, row->raw), &a->row);
 	a->stress = value_copy(a->arena, a->stress);
 	arena_free(previous);
-	a->subject.baseline = *baseline;
-	a->subject.candidate = *candidate;
+	a->level = level;
+	a->n_sharing = n_sharing;
 	a->tick_stressed = 0;
 	a->tick_fuel = 0;
 	if (restart) {
@@ -126,6 +144,155 @@ rollout_analysis_has_counted(const struct rollout_analysis *a, const struct tick
 	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
 
 	return tick_s <= a->resumed_s && a->resumed_s - tick_s <= TICK_MISSED_S;
+}
+
+static uint64_t
+step_length_s(const struct row_rollout *row)
+{
+	if (row->step == ROW_STEP_SHADOW)
+		return row->rules.shadow_s;
+	return row->step == ROW_STEP_CANARY ? row->rules.canary_s : row->rules.watch_s;
+}
+
+/* Changes in other scopes */
+
+static uint64_t
+layer_activation(const struct policy *policy, int level)
+{
+	const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
+
+	return layer == NULL ? 0 : layer->activation;
+}
+
+/* Returns true if a bundle of `level` was activated or deleted since the object's last decision. */
+static bool
+has_new_layer(const struct rollout_analysis *a, const struct tracked_object *tracked, int level)
+{
+	return tracked->has_policies &&
+	    layer_activation(tracked->baseline, level) !=
+	    layer_activation(a->subject.baseline.policy, level);
+}
+
+/* The activations also show a new leader what happened before its time. */
+static bool
+is_changed_by_inner_scope(const struct rollout_analysis *a, const struct tracked_object *tracked)
+{
+	for (int level = LEVEL_NAMESPACE; level < (int)a->level; level++)
+		if (has_new_layer(a, tracked, level) ||
+		    layer_activation(a->subject.baseline.policy, level) > a->row.activation)
+			return true;
+	return false;
+}
+
+/* Returns true if the two policies treat the subject differently now. */
+static bool
+policies_differ(const struct rollout_analysis *a, const struct policy *before,
+    struct policy_active now, const struct tick_result *decided, const struct tick *tick,
+    struct arena *arena)
+{
+	struct comparison *comparison = comparison_new(NULL);
+	struct comparison_subject subject = a->subject;
+	struct tick_result result = *decided;
+	struct tick probe = *tick;
+	unsigned changes;
+
+	subject.baseline = policy_as_active(before);
+	subject.candidate = now;
+	probe.learn = false;
+	comparison_begin(comparison, &subject, &probe);
+	if (subject.kind == ROW_TARGET) {
+		struct pipeline_observed observed = *a->observed;
+
+		observed.own_size = NULL; /* The real decision has already updated it. */
+		pipeline_target(&probe, subject.row, &observed, arena, &result);
+	}
+	changes = comparison_observe(comparison, &subject, &result, &probe, arena).changes_now;
+	comparison_free(comparison);
+	return changes != 0;
+}
+
+/* An outer bundle applies to all objects, so only its effect can tell which it has changed. */
+static bool
+is_changed_by_outer_scope(const struct rollout_analysis *a, const struct tracked_object *tracked,
+    const struct tick_result *result, const struct tick *tick, struct arena *arena)
+{
+	bool is_new = false;
+
+	for (int level = (int)a->level + 1; level < SCOPE_LEVELS; level++)
+		is_new |= has_new_layer(a, tracked, level);
+	return is_new &&
+	    (policies_differ(a, tracked->baseline, a->subject.baseline, result, tick, arena) ||
+		policies_differ(a, tracked->candidate, a->subject.candidate, result, tick, arena));
+}
+
+/* Discards the object's evidence, and ignores it until `until_s`. */
+static void
+leave_out(struct rollout_analysis *a, struct tracked_object *tracked, int64_t until_s)
+{
+	struct rollout_object *object = &tracked->object;
+
+	tracked->left_out_until_s = MAX(tracked->left_out_until_s, until_s);
+	tracked->stress = STRESS_NOT_RUN;
+	*object = (struct rollout_object){ .key = object->key, .kind = object->kind };
+	comparison_forget(a->comparison, object->key);
+	outcomes_forget(a->outcomes, object->key);
+}
+
+/* After a promotion, the object's past is the only evidence of how the baseline did. */
+static int64_t
+settled_at_s(const struct rollout_analysis *a, int64_t now_s)
+{
+	return a->row.step == ROW_STEP_ALL ?
+	    INT64_MAX :
+	    now_s + (int64_t)MIN(step_length_s(&a->row), (uint64_t)SETTLE_S);
+}
+
+static bool
+is_left_out(const struct tracked_object *tracked)
+{
+	return tracked->seen_s < tracked->left_out_until_s;
+}
+
+static void
+replace_policy(struct policy **held, const struct policy *policy)
+{
+	struct policy *previous = *held;
+
+	if (previous == policy)
+		return;
+	*held = policy_ref(policy);
+	policy_free(previous);
+}
+
+static void
+check_other_scopes(struct rollout_analysis *a, struct tracked_object *tracked,
+    const struct tick_result *result, const struct tick *tick, struct arena *arena)
+{
+	if (tracked->left_out_until_s != INT64_MAX) {
+		if (is_changed_by_inner_scope(a, tracked))
+			leave_out(a, tracked, INT64_MAX);
+		else if (is_changed_by_outer_scope(a, tracked, result, tick, arena))
+			leave_out(a, tracked, settled_at_s(a, tracked->seen_s));
+	}
+	replace_policy(&tracked->baseline, a->subject.baseline.policy);
+	replace_policy(&tracked->candidate, a->subject.candidate.policy);
+	tracked->has_policies = true;
+}
+
+void
+rollout_analysis_skip(struct rollout_analysis *a, struct str key, bool changed,
+    const struct tick *tick)
+{
+	struct tracked_object *tracked = map_get(&a->objects, key);
+
+	if (tracked == NULL)
+		return;
+	tracked->seen_s = tick->tick_ns / NS_PER_S;
+	tracked->stopped = false;
+	if (changed)
+		leave_out(a, tracked, settled_at_s(a, tracked->seen_s));
+	else
+		outcomes_skip(a->outcomes, key);
 }
 
 /* One object */
@@ -152,6 +319,9 @@ rollout_analysis_begin(struct rollout_analysis *a, const struct rollout_subject 
 	a->subject.row = subject->row;
 	a->subject.key = subject->key;
 	a->subject.treated = subject->treated;
+	a->subject.baseline = subject->baseline;
+	a->subject.candidate = subject->candidate;
+	a->observed = subject->observed;
 	comparison_begin(a->comparison, &a->subject, tick);
 }
 
@@ -216,8 +386,8 @@ run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, stru
 		.input = input };
 	struct stress_result result;
 
-	if (a->tick_fuel >= STRESS_TICK_FUEL ||
-	    a->tick_stressed >=
+	if (a->tick_fuel * a->n_sharing >= STRESS_TICK_FUEL ||
+	    a->tick_stressed * a->n_sharing >=
 		(subject.kind == ROW_TARGET ? STRESS_TARGETS_MAX : STRESS_CIRCUITS_MAX))
 		return;
 	stress_test(&subject, arena, &result);
@@ -229,7 +399,7 @@ run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, stru
 		a->stress = value_copy(a->arena, stress_findings_add(arena, a->stress, &result));
 }
 
-void
+bool
 rollout_analysis_compare(struct rollout_analysis *a, const struct tick_result *result,
     struct tick *tick, struct arena *arena)
 {
@@ -239,16 +409,21 @@ rollout_analysis_compare(struct rollout_analysis *a, const struct tick_result *r
 	struct comparison_status status;
 
 	tracked->seen_s = tick->tick_ns / NS_PER_S;
+	check_other_scopes(a, tracked, result, tick, arena);
 	object->kind = subject->kind;
 	object->treated = subject->treated;
 	tracked->stopped = value_defined(wire_get(subject->row, "stop"));
 	if (tracked->stopped) {
 		tick->shadow = NULL;
-		return;
+		return false;
 	}
 	status = comparison_observe(a->comparison, subject, result, tick, arena);
+	if (is_left_out(tracked)) {
+		comparison_forget(a->comparison, subject->key);
+		return status.in_effect;
+	}
 	if (result->guard == NULL && subject->kind == ROW_TARGET)
-		return; /* It was not decided. */
+		return false; /* It was not decided. */
 	object->enforced = is_enforced(subject, result);
 	status.in_effect &= object->enforced;
 	add_evidence(&object->step, &status, result, (uint64_t)(tick->period_ns / NS_PER_S));
@@ -256,7 +431,7 @@ rollout_analysis_compare(struct rollout_analysis *a, const struct tick_result *r
 		run_stress_test(a, tracked, result->input, tick, arena);
 	if (subject->kind == ROW_CIRCUIT && !status.in_effect &&
 	    tracked->seen_s / CONTROL_SAMPLE_S == tracked->sampled_s / CONTROL_SAMPLE_S)
-		return;
+		return false;
 	tracked->sampled_s = tracked->seen_s;
 	outcomes_observe(a->outcomes, tick,
 	    &(const struct outcomes_subject){ .kind = subject->kind,
@@ -264,6 +439,7 @@ rollout_analysis_compare(struct rollout_analysis *a, const struct tick_result *r
 		.treated = subject->treated,
 		.differs = status.in_effect },
 	    arena);
+	return status.in_effect;
 }
 
 /* The verdict */
@@ -273,6 +449,7 @@ struct findings { /* Of all checks at one tick. */
 	struct arena *arena;
 	struct rollout_objects objects;
 	size_t n_unstressed, n_stopped;
+	size_t n_left_out, n_settling; /* The second are those of the first that will return. */
 	enum row_verdict decisions, stress; /* Passed if a user has overruled them. */
 	const char *decisions_text;
 	struct str stress_text;
@@ -290,7 +467,12 @@ list_objects(struct rollout_analysis *a, struct findings *f)
 		/* The previous tick is the reference, so that a stall forgets nothing. */
 		if (a->judged_s - tracked->seen_s > FORGET_S) {
 			IGNORE_RESULT(map_delete(&a->objects, entry->key));
-			mem_free(tracked);
+			tracked_free(tracked);
+			continue;
+		}
+		if (is_left_out(tracked)) {
+			f->n_left_out++;
+			f->n_settling += tracked->left_out_until_s != INT64_MAX;
 			continue;
 		}
 		f->n_stopped += tracked->stopped;
@@ -312,7 +494,7 @@ is_approved(const struct row_rollout *row)
 }
 
 static const char *
-summary_text(const struct findings *f)
+findings_text(const struct findings *f)
 {
 	const char *decisions = f->decisions == ROW_VERDICT_PENDING ? NULL : f->decisions_text;
 	const char *outcomes = !value_defined(f->outcomes.canary) ? NULL :
@@ -323,6 +505,30 @@ summary_text(const struct findings *f)
 	if (decisions == NULL || outcomes == NULL || *outcomes == '\0')
 		return decisions != NULL ? decisions : outcomes;
 	return arena_printf(f->arena, "%s; %s", outcomes, decisions);
+}
+
+static const char *
+summary_text(const struct findings *f)
+{
+	const char *text = f->objects.n == 0 && f->n_left_out != 0 ? NULL : findings_text(f);
+
+	if (f->n_left_out == 0)
+		return text;
+	return arena_printf(f->arena, "%s%s%zu %s left out after a change in another scope",
+	    text != NULL ? text : "", text != NULL ? "; " : "", f->n_left_out,
+	    f->n_left_out == 1 ? "object is" : "objects are");
+}
+
+/* Returns what the whole step must wait for, or NULL. A step must not run out, or pass, while
+ * objects cannot show the candidate's effect. */
+static const char *
+find_interruption(const struct findings *f)
+{
+	if (f->n_stopped != 0)
+		return "the end of an emergency stop";
+	if (f->objects.n == 0 && f->n_settling != 0)
+		return "the objects to settle";
+	return NULL;
 }
 
 static void
@@ -351,7 +557,8 @@ run_checks(struct rollout_analysis *a, const struct tick *tick, struct findings 
 
 /* Rego rules decide only on promotion. A rule such as a weekend freeze must not undo it. */
 static const char *
-find_failure(const struct rollout_analysis *a, const struct findings *f, int64_t tick_ns)
+find_failure(const struct rollout_analysis *a, const struct findings *f, const struct policy *rules,
+    int64_t tick_ns)
 {
 	if (f->outcomes.verdict == ROW_VERDICT_FAILED)
 		return f->outcomes.reason;
@@ -361,7 +568,7 @@ find_failure(const struct rollout_analysis *a, const struct findings *f, int64_t
 		return NULL;
 	if (f->stress == ROW_VERDICT_FAILED)
 		return arena_printf(f->arena, STR_FMT " (stress test)", STR_ARG(f->stress_text));
-	return policy_check_rollout(a->subject.baseline.policy, &f->row, tick_ns, f->arena);
+	return policy_check_rollout(rules, &f->row, tick_ns, f->arena);
 }
 
 struct missing_evidence {
@@ -384,6 +591,10 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 		};
 	if (f->row.step == ROW_STEP_ALL)
 		return (struct missing_evidence){ .text = NULL };
+	if (f->objects.n == 0 && f->n_left_out != 0)
+		return (struct missing_evidence){
+			.text = "an object that no inner scope has changed since the rollout began"
+		};
 	if (f->n_unstressed != 0)
 		return (struct missing_evidence){ .wait_s = UINT32_MAX,
 			.text = arena_printf(f->arena, "the stress tests of %zu objects",
@@ -410,16 +621,13 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 static enum row_verdict
 judge_evidence(struct rollout_analysis *a, struct findings *f, const char **ret_reason)
 {
-	const struct row_rollout_rules *rules = &f->row.rules;
-	uint64_t length_s = f->row.step == ROW_STEP_SHADOW ? rules->shadow_s :
-	    f->row.step == ROW_STEP_CANARY		   ? rules->canary_s :
-							     rules->watch_s;
+	uint64_t length_s = step_length_s(&f->row);
 	struct missing_evidence missing = find_missing_evidence(f, length_s);
 
 	if (a->ticks < ROLLOUT_TICKS_MIN)
 		return ROW_VERDICT_PENDING;
-	if (f->n_stopped != 0) {
-		f->row.comparison.waiting_for = value_string_c("the end of an emergency stop");
+	if (find_interruption(f) != NULL) {
+		f->row.comparison.waiting_for = value_string_c(find_interruption(f));
 		return ROW_VERDICT_PENDING;
 	}
 	f->row.comparison.waiting_for = wire_text_c(missing.text);
@@ -458,20 +666,19 @@ may_choose_canary(const struct rollout_analysis *a, const struct findings *f,
 }
 
 void
-rollout_analysis_judge(struct rollout_analysis *a, const struct tick *tick, struct arena *arena,
-    struct rollout_judgment *ret)
+rollout_analysis_judge(struct rollout_analysis *a, const struct policy *rules,
+    const struct tick *tick, struct arena *arena, struct rollout_judgment *ret)
 {
 	struct findings f = { .row = a->row, .arena = arena };
 
 	list_objects(a, &f);
 	a->judged_s = tick->tick_ns / NS_PER_S;
-	/* A step must not run out, or pass, while objects cannot show the candidate's effect. */
-	if (f.n_stopped == 0)
+	if (find_interruption(&f) == NULL)
 		a->seconds += (uint64_t)(tick->period_ns / NS_PER_S);
 	a->ticks++;
 	run_checks(a, tick, &f);
 	*ret = (struct rollout_judgment){ .verdict = ROW_VERDICT_FAILED,
-		.reason = find_failure(a, &f, tick->tick_ns) };
+		.reason = find_failure(a, &f, rules, tick->tick_ns) };
 	if (ret->reason == NULL)
 		ret->verdict = judge_evidence(a, &f, &ret->reason);
 	if (may_choose_canary(a, &f, ret->verdict))

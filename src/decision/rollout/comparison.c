@@ -306,6 +306,15 @@ comparison_observe(struct comparison *c, const struct comparison_subject *subjec
 	return entry->status;
 }
 
+void
+comparison_forget(struct comparison *c, struct str key)
+{
+	struct entry *entry = map_get(&c->by_key, key);
+
+	if (entry != NULL)
+		*entry = (struct entry){ .key = entry->key, .shadow = entry->shadow };
+}
+
 /* Ending a tick */
 
 /* Replaces the finding if the difference is of a more important kind, or larger. */

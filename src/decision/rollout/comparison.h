@@ -57,6 +57,9 @@ struct comparison_status comparison_observe(struct comparison *comparison,
     const struct comparison_subject *subject, const struct tick_result *result, struct tick *tick,
     struct arena *arena);
 
+/* Discards an object's differences so far. The sums of the step stay. */
+void comparison_forget(struct comparison *comparison, struct str key);
+
 /* Ends a tick of targets. Sets the fields from `ticks` to `settings` of `compared`, and leaves
  * `seconds`, `first` and the rest alone. Returns failed if a limit was exceeded in this step,
  * pending while one is exceeded but not yet for long enough, and otherwise passed. Sets

@@ -227,11 +227,64 @@ request_conditions(const struct tick *tick, struct str key, const struct object_
 	return e == ERR_LIMIT ? VALUE_UNDEF : result;
 }
 
+struct compared_rules {
+	bool entry_point;
+	bool exemptions[SCOPE_LEVELS]; /* The `exempt` rules of each layer. */
+};
+
+static bool
+is_same_layer(const struct policy_layer *a, const struct policy_layer *b)
+{
+	if (a == NULL || b == NULL || a->name[0] == '\0')
+		return a == b;
+	return strcmp(a->name, b->name) == 0 && strcmp(a->sha256, b->sha256) == 0 &&
+	    strcmp(a->documents, b->documents) == 0;
+}
+
+static bool
+has_circuit_rules(const struct policy *policy, enum scope_level level)
+{
+	const struct policy_layer *layer = policy_layer(policy, level);
+	const struct rule_set *set = policy_rule_set(policy);
+
+	for (size_t i = 0; i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		if (rule->origin.level == level &&
+		    (rule->kind == RULE_TRIP || rule->kind == RULE_EXEMPT))
+			return true;
+	}
+	return layer != NULL &&
+	    (layer == policy_circuit_layer(policy) || layer == policy_request_layer(policy));
+}
+
+/* Selects the rules that have changed, so that those of another scope can hold up nothing. If none
+ * have, the spec has changed, which any rule can read. A scope's first rules for circuits are meant
+ * to differ from what applied before. */
+static struct compared_rules
+select_rules(const struct policy *before, const struct policy *after)
+{
+	struct compared_rules selected;
+	bool is_same[SCOPE_LEVELS], all_same = true;
+
+	for (enum scope_level level = 0; (int)level < SCOPE_LEVELS; level++) {
+		is_same[level] = is_same_layer(policy_layer(before, level),
+		    policy_layer(after, level));
+		all_same &= is_same[level];
+	}
+	for (enum scope_level level = 0; (int)level < SCOPE_LEVELS; level++)
+		selected.exemptions[level] = (all_same || !is_same[level]) &&
+		    has_circuit_rules(before, level);
+	selected.entry_point = all_same ||
+	    !is_same_layer(policy_request_layer(before), policy_request_layer(after));
+	return selected;
+}
+
 /* Returns the set of conditions under which an agent admits a call while all calls fail, or
  * undefined if the rules exceed a limit. */
 static struct value
 admitted_requests(const struct tick *tick, struct str key, const struct object_version *version,
-    struct arena *arena)
+    const struct compared_rules *selected, struct arena *arena)
 {
 	const struct rule_set *set = policy_rule_set(version->policy);
 	const struct policy_layer *entry = policy_request_layer(version->policy);
@@ -239,13 +292,13 @@ admitted_requests(const struct tick *tick, struct str key, const struct object_v
 	VEC(struct layer_query) queries = { 0 };
 	VEC(struct value) all = { 0 };
 
-	if (entry != NULL && entry->error == NULL)
+	if (selected->entry_point && entry != NULL && entry->error == NULL)
 		avec_push(arena, &queries,
 		    ((struct layer_query){ entry, exception_query(entry, arena) }));
 	for (size_t i = 0; i < set->rules.n; i++) {
 		const struct rule *rule = &set->rules.items[i];
 
-		if (rule->kind != RULE_EXEMPT ||
+		if (rule->kind != RULE_EXEMPT || !selected->exemptions[rule->origin.level] ||
 		    (package != NULL && rule_origin_same_package(&rule->origin, package)))
 			continue;
 		package = &rule->origin;
@@ -269,13 +322,15 @@ const char *
 outage_risk_of_request_rules(const struct tick *tick, struct str key,
     const struct object_version *before, const struct object_version *after, struct arena *arena)
 {
+	struct compared_rules selected;
 	struct value a, b;
 
 	/* The first rules for circuits are meant to differ from the built-in thresholds. */
 	if (before->policy == NULL || !policy_has_circuits(before->policy))
 		return NULL;
-	a = admitted_requests(tick, key, before, arena);
-	b = admitted_requests(tick, key, after, arena);
+	selected = select_rules(before->policy, after->policy);
+	a = admitted_requests(tick, key, before, &selected, arena);
+	b = admitted_requests(tick, key, after, &selected, arena);
 	if (!value_defined(b))
 		return "the per-request rules need too many evaluation steps to be compared";
 	return value_eq(a, b) ? NULL :

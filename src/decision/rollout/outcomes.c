@@ -386,6 +386,9 @@ outcomes_observe(struct outcomes *o, const struct tick *tick,
 		read_past(object, &source, now_s);
 	if (object->sample_s == 0)
 		object->judged_s = object->differed_s = now_s;
+	if (object->skipped)
+		object->judged_s = now_s;
+	object->skipped = false;
 	read_sample(object, &source, now_s);
 	update_exposure(object, subject);
 	if (!object->was_tested && now_s - object->past_s >= WINDOW_INTERVAL_S)
@@ -395,6 +398,24 @@ outcomes_observe(struct outcomes *o, const struct tick *tick,
 		object->late = o->started;
 	}
 	classify_sample(o, object, &source);
+}
+
+void
+outcomes_skip(struct outcomes *o, struct str key)
+{
+	struct outcome_object *object = map_get(&o->by_key, key);
+
+	if (object != NULL)
+		object->skipped = true;
+}
+
+void
+outcomes_forget(struct outcomes *o, struct str key)
+{
+	struct outcome_object *object = map_get(&o->by_key, key);
+
+	if (object != NULL)
+		memset(object, 0, offsetof(struct outcome_object, key));
 }
 
 /* The controls */

@@ -57,6 +57,12 @@ void outcomes_next_step(struct outcomes *outcomes);
 void outcomes_observe(struct outcomes *outcomes, const struct tick *tick,
     const struct outcomes_subject *subject, struct arena *arena);
 
+/* Notes that the object is not being observed. Its calls count again from its next sample. */
+void outcomes_skip(struct outcomes *outcomes, struct str key);
+
+/* Discards an object's past and its evidence. */
+void outcomes_forget(struct outcomes *outcomes, struct str key);
+
 /* Tests what was observed since the last call. Passing takes `min_calls` calls. The result
  * is allocated in `arena`. */
 void outcomes_judge(struct outcomes *outcomes, uint64_t min_calls, struct arena *arena,

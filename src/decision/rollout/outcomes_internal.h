@@ -45,6 +45,7 @@ struct outcome_object {
 
 	/* The latest sample. */
 	int64_t sample_s, judged_s, seen_s;
+	bool skipped; /* The time since then is no evidence. */
 	unsigned window_s;
 	struct period sample;
 	double bad_share[FIGURE__COUNT]; /* Calls that failed, were rejected or were too slow. */

@@ -38,27 +38,43 @@ state_rollout_pauses_inner(const struct row_rollout *rollout)
 	return state_rollout_in_progress(rollout) && rollout->step != ROW_STEP_REPLAY;
 }
 
+/* Returns the outermost active row around `scope` whose rollout pauses those within it. */
+static struct row_active
+find_outermost(struct state_view *view, struct scope scope, struct arena *arena)
+{
+	struct apply a = { .txn = view->txn, .arena = arena };
+	struct row_active row;
+
+	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(scope); level--)
+		if (active_get_own(&a, scope_outer(scope, (enum scope_level)level), &row) == OK &&
+		    state_rollout_pauses_inner(&row.rollout))
+			return row;
+	row_active_read(VALUE_UNDEF, &row);
+	return row;
+}
+
+struct row_active
+state_rollout_of_object(struct state_view *view, struct str key, struct arena *arena)
+{
+	return find_outermost(view, scope_parse(key), arena);
+}
+
 struct row_rollout
 state_rollout_for_reader(struct state_view *view, const struct row_active *active,
     struct arena *arena)
 {
-	struct scope scope = SCOPE_OF(*active);
 	struct row_rollout rollout = active->rollout;
-	struct apply a = { .txn = view->txn };
+	struct arena *scratch; /* An outer row may hold much evidence. */
+	struct row_active first;
 
 	if (!state_rollout_in_progress(&rollout) && !state_rollout_is_watching(&rollout))
 		return rollout;
-	a.arena = arena_new();
-	for (int level = (int)scope_level(scope) + 1; level < SCOPE_LEVELS; level++) {
-		struct scope outer = scope_outer(scope, (enum scope_level)level);
-		struct row_active row;
-
-		if (active_get_own(&a, outer, &row) == OK &&
-		    state_rollout_pauses_inner(&row.rollout))
-			rollout.raw = value_object_with(arena, rollout.raw,
-			    value_string_c("paused_by"), value_string_c(scope_text(arena, outer)));
-	}
-	arena_free(a.arena);
+	scratch = arena_new();
+	first = find_outermost(view, SCOPE_OF(*active), scratch);
+	if (first.known && !scope_eq(SCOPE_OF(first), SCOPE_OF(*active)))
+		rollout.raw = value_object_with(arena, rollout.raw, value_string_c("paused_by"),
+		    value_string_c(scope_text(arena, SCOPE_OF(first))));
+	arena_free(scratch);
 	return rollout;
 }
 

@@ -11,6 +11,11 @@
  * pause none. */
 bool state_rollout_pauses_inner(const struct row_rollout *rollout);
 
+/* Returns, in `arena`, the active row of the outermost scope around the object `key` whose rollout
+ * is in its shadow or canary step. The row is not `known` if there is none. */
+struct row_active state_rollout_of_object(struct state_view *view, struct str key,
+    struct arena *arena);
+
 /* Returns the rollout in `active`, in `arena`. If the rollout of an outer scope pauses it or its
  * watch, the field `paused_by` names the outermost such scope. The view's access has no effect. */
 struct row_rollout state_rollout_for_reader(struct state_view *view,

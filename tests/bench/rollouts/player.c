@@ -154,11 +154,13 @@ run_tick(struct player *p, enum row_object kind, int64_t period_s)
 	tick.learn = true;
 	tick.scratch = p->tick_scratch;
 	if (p->analysis != NULL)
-		rollout_analysis_sync(p->analysis, &p->rollout, &p->active, &p->candidate);
+		rollout_analysis_sync(p->analysis, &p->rollout, LEVEL_REGION, 1);
 	for (struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
-		struct rollout_subject subject = {
-			.kind = kind, .row = o->driver.row, .key = str_from_c(o->key)
-		};
+		struct rollout_subject subject = { .kind = kind,
+			.row = o->driver.row,
+			.key = str_from_c(o->key),
+			.baseline = p->active,
+			.candidate = p->candidate };
 		struct tick_result result;
 
 		if (o->skipped || o->driver.kind != kind)
@@ -173,7 +175,7 @@ run_tick(struct player *p, enum row_object kind, int64_t period_s)
 	}
 	if (p->analysis == NULL || kind != ROW_TARGET)
 		return;
-	rollout_analysis_judge(p->analysis, &tick, f->scratch, &judgment);
+	rollout_analysis_judge(p->analysis, p->active.policy, &tick, f->scratch, &judgment);
 	ROLLOUT_UPDATE(p, .comparison = judgment.comparison, .canary = judgment.canary);
 	if (judgment.verdict != ROW_VERDICT_PENDING)
 		end_step(p, judgment.verdict, judgment.reason);

@@ -243,8 +243,8 @@ TEST(large_evidence_is_shortened_to_fit_a_command)
 		rows[i] = value_string_c(arena_printf(arena, "%*s", STATE_ARGS_MAX / 10, ""));
 	judgment.comparison = ROW_WRITE(arena, rollout_comparison, .seconds = value_int(7),
 	    .outcomes = value_array(rows, ARRAY_LEN(rows)), .checkpoint = rows[0]);
-	assert_int_equal(rollout_build_commands(STR("eu"), &(struct row_rollout){ .known = true },
-			     &judgment, arena, commands),
+	assert_int_equal(rollout_build_commands(REGION_SCOPE(STR("eu")),
+			     &(struct row_rollout){ .known = true }, &judgment, arena, commands),
 	    1);
 	args_record_comparison_read(commands[0].args, &args);
 	row_rollout_comparison_read(args.comparison, &stored);

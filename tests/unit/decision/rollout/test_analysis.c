@@ -51,15 +51,15 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 		w.observed = (struct pipeline_observed){
 			.known = true, .at_ns = w.tick.tick_ns, .replicas = size
 		};
-		rollout_analysis_sync(analysis, &rollout,
-		    &(struct policy_active){ baseline, 1, 1, "" },
-		    &(struct policy_active){ w.policy, 2, 2, "" });
+		rollout_analysis_sync(analysis, &rollout, LEVEL_REGION, 1);
 		rollout_analysis_begin(analysis,
-		    &(struct rollout_subject){ ROW_TARGET, w.row, STR(CANARY), true }, &w.tick);
+		    &(struct rollout_subject){ ROW_TARGET, w.row, STR(CANARY), true,
+			.baseline = { baseline, 1, 1 }, .candidate = { w.policy, 2, 2 } },
+		    &w.tick);
 		pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
 		rollout_analysis_compare(analysis, &w.result, &w.tick, w.arena);
 		fixture_commit(&w);
-		rollout_analysis_judge(analysis, &w.tick, w.arena, &judgment);
+		rollout_analysis_judge(analysis, baseline, &w.tick, w.arena, &judgment);
 	}
 	rate = value_path_c(judgment.comparison,
 	    (const char *const[]){ "canary", "during", "error_rate", NULL });

@@ -113,12 +113,12 @@ TEST(new_leader_counts_no_tick_twice)
 	struct row_rollout row;
 
 	row_rollout_read(ROW_WRITE(region_arena, rollout, .step = value_string_c("canary")), &row);
-	rollout_analysis_sync(first, &row, &tick.active, &tick.active);
-	rollout_analysis_judge(first, &tick, region_arena, &judgment);
+	rollout_analysis_sync(first, &row, LEVEL_REGION, 1);
+	rollout_analysis_judge(first, NULL, &tick, region_arena, &judgment);
 	row_rollout_read(ROW_REWRITE(region_arena, row.raw, rollout,
 			     .comparison = judgment.comparison),
 	    &row);
-	rollout_analysis_sync(second, &row, &tick.active, &tick.active);
+	rollout_analysis_sync(second, &row, LEVEL_REGION, 1);
 	assert_true(rollout_analysis_has_counted(second, &tick));
 	tick.tick_ns += NS_PER_S;
 	assert_false(rollout_analysis_has_counted(second, &tick));
