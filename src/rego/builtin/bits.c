@@ -40,7 +40,7 @@ from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 	enum err e;
 	char *text;
 
-	if (!arena_room(ctx->arena, size)) {
+	if (!arena_room(ctx->arena, size) || !builtin_charge_digits(ctx, size)) {
 		mpz_clear(z);
 		return builtin_memory_exceeded(ctx);
 	}
@@ -51,6 +51,13 @@ from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 	return builtin_status_from_err(ctx, e);
 }
 
+/* Spends fuel for reading two operands. Only big numbers have a length. */
+static bool
+charge_operands(struct builtin_ctx *ctx, const struct value *args)
+{
+	return builtin_charge_digits(ctx, (uint64_t)args[0].len + args[1].len);
+}
+
 typedef void mpz_fn(mpz_ptr, mpz_srcptr, mpz_srcptr);
 
 static enum builtin_status
@@ -58,6 +65,8 @@ bitwise(struct builtin_ctx *ctx, mpz_fn *fn, const struct value *args, struct va
 {
 	mpz_t a, b;
 
+	if (!charge_operands(ctx, args))
+		return BUILTIN_HALT;
 	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
 	if (!read_integer(ctx, 2, args[1], b)) {
@@ -128,6 +137,8 @@ builtin_bits_lsh(struct builtin_ctx *ctx, const struct value *args, struct value
 	mp_bitcnt_t n;
 	mpz_t a;
 
+	if (!charge_operands(ctx, args))
+		return BUILTIN_HALT;
 	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
 	if (!shift_count(ctx, args[1], &n)) {
@@ -148,6 +159,8 @@ builtin_bits_rsh(struct builtin_ctx *ctx, const struct value *args, struct value
 	mp_bitcnt_t n;
 	mpz_t a;
 
+	if (!charge_operands(ctx, args))
+		return BUILTIN_HALT;
 	if (!read_integer(ctx, 1, args[0], a))
 		return BUILTIN_TYPE_ERROR;
 	if (!shift_count(ctx, args[1], &n)) {
@@ -192,7 +205,7 @@ builtin_format_int(struct builtin_ctx *ctx, const struct value *args, struct val
 	if (!read_integer(ctx, 1, v, z))
 		return BUILTIN_TYPE_ERROR;
 	size = mpz_sizeinbase(z, (int)base) + 2;
-	if (!arena_room(ctx->arena, size)) {
+	if (!arena_room(ctx->arena, size) || !builtin_charge_digits(ctx, size)) {
 		mpz_clear(z);
 		return builtin_memory_exceeded(ctx);
 	}

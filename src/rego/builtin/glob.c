@@ -19,6 +19,8 @@
 enum {
 	PLAIN_MAX = 1000, /* bytes; a glob this short always compiles */
 	SHORT_MAX = 63, /* bytes; the NFA states fit in 64 bits */
+	SHORT_DELIMITERS_MAX = 16,
+	RUNE_STEPS = 16, /* to translate one character of a glob, or one delimiter */
 };
 
 struct translation {
@@ -200,18 +202,16 @@ static enum builtin_status
 translate(struct translation *t, struct value *ret)
 {
 	struct builtin_ctx *ctx = t->ctx;
-	size_t n = 0;
+	uint64_t runes = t->glob.len;
 
+	for (size_t i = 0; i < t->glob.len; i++) /* Each wildcard lists the delimiters. */
+		runes += t->glob.p[i] == '*' || t->glob.p[i] == '?' ? t->delimiters.len : 0;
+	if (!builtin_charge_steps(ctx, RUNE_STEPS * runes))
+		return BUILTIN_HALT;
 	sink_init(&t->out, ctx);
 	sink_c(&t->out, "\\A(?:");
-	while (t->error == NULL && !at_end(t) && !t->out.full) {
-		if (++n % BUILTIN_FUEL_STRIDE == 0 &&
-		    !builtin_charge_steps(ctx, BUILTIN_FUEL_STRIDE)) {
-			sink_drop(&t->out);
-			return BUILTIN_HALT;
-		}
+	while (t->error == NULL && !at_end(t) && !t->out.full)
 		IGNORE_RESULT(add_element(t));
-	}
 	if (t->error == NULL && t->depth > 0)
 		t->error = "unclosed `{`";
 	if (t->error != NULL) {
@@ -227,6 +227,8 @@ check_delimiters(struct builtin_ctx *ctx, struct value delimiters)
 {
 	size_t i;
 
+	if (delimiters.len > SHORT_DELIMITERS_MAX && !builtin_charge_steps(ctx, delimiters.len))
+		return BUILTIN_HALT;
 	for (i = 0; i < delimiters.len; i++) {
 		struct value v = delimiters.items[i];
 
@@ -270,7 +272,7 @@ literal_affix_mismatch(struct str glob, struct str text)
 static bool
 is_short(struct str glob, struct str text, struct value delimiters)
 {
-	if (glob.len > SHORT_MAX || text.len > PLAIN_MAX)
+	if (glob.len > SHORT_MAX || text.len > PLAIN_MAX || delimiters.len > SHORT_DELIMITERS_MAX)
 		return false;
 	for (size_t i = 0; i < glob.len; i++)
 		if ((glob.p[i] & 0x80) != 0 || glob.p[i] == '[' || glob.p[i] == '{' ||
@@ -307,16 +309,19 @@ epsilon_closure(struct str glob, uint64_t states)
 	return states;
 }
 
-/* Simulates the glob's NFA with one bit per state. */
-static bool
-match_short(struct str glob, struct str text, struct value delimiters)
+/* Simulates the glob's NFA with one bit per state. It takes at most half a millisecond, so it
+ * can be charged afterward for the states that were active. */
+static enum builtin_status
+match_short(struct builtin_ctx *ctx, struct str glob, struct str text, struct value delimiters,
+    struct value *ret)
 {
-	uint64_t states = epsilon_closure(glob, 1);
+	uint64_t states = epsilon_closure(glob, 1), steps = 0;
 
 	for (size_t i = 0; i < text.len && states != 0; i++) {
 		uint64_t next = 0;
 		bool delimits = false;
 
+		steps += (uint64_t)__builtin_popcountll(states) + delimiters.len;
 		for (uint32_t k = 0; k < delimiters.len; k++)
 			delimits |= delimiters.items[k].text[0] == text.p[i];
 		for (; states != 0; states &= states - 1) {
@@ -331,7 +336,9 @@ match_short(struct str glob, struct str text, struct value delimiters)
 		}
 		states = epsilon_closure(glob, next);
 	}
-	return (states >> glob.len & 1) != 0;
+	if (!builtin_charge_steps(ctx, steps))
+		return BUILTIN_HALT;
+	return builtin_bool((states >> glob.len & 1) != 0, ret);
 }
 
 enum builtin_status
@@ -356,7 +363,7 @@ builtin_glob_match(struct builtin_ctx *ctx, const struct value *args, struct val
 		return BUILTIN_OK;
 	}
 	if (is_short(t.glob, value_str(args[2]), t.delimiters))
-		return builtin_bool(match_short(t.glob, value_str(args[2]), t.delimiters), ret);
+		return match_short(ctx, t.glob, value_str(args[2]), t.delimiters, ret);
 	status = translate(&t, &pattern);
 	if (status == BUILTIN_OK)
 		status = pattern_regex(ctx, value_str(pattern), &regex);

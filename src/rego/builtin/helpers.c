@@ -8,6 +8,7 @@ enum {
 	VALUES_PER_STEP = 16, /* values per step */
 	DIGITS_FREE = 64, /* numbers shorter than this cost no extra fuel */
 	DIGITS_PER_STEP = 4,
+	DIGIT_PAIRS_PER_STEP = 1024, /* Converting a number from and to text is superlinear. */
 };
 
 enum builtin_status
@@ -75,13 +76,21 @@ builtin_memory_exceeded(struct builtin_ctx *ctx)
 	return BUILTIN_HALT;
 }
 
+bool
+builtin_charge_digits(struct builtin_ctx *ctx, uint64_t digits)
+{
+	return digits < DIGITS_FREE ||
+	    builtin_charge_steps(ctx,
+		digits / DIGITS_PER_STEP + digits * digits / DIGIT_PAIRS_PER_STEP);
+}
+
 enum builtin_status
 builtin_arith(struct builtin_ctx *ctx, enum value_arith op, struct value a, struct value b,
     struct value *ret)
 {
 	uint64_t digits = (uint64_t)a.len + b.len; /* only big numbers have a length */
 
-	if (digits >= DIGITS_FREE && !builtin_charge_steps(ctx, digits / DIGITS_PER_STEP))
+	if (!builtin_charge_digits(ctx, digits))
 		return BUILTIN_HALT;
 	return builtin_status_from_err(ctx, value_arith(ctx->arena, op, a, b, ret, &ctx->diag));
 }

@@ -53,6 +53,8 @@ bool builtin_charge_value(struct builtin_ctx *ctx, struct value v);
 
 /* Spends fuel for `n` cheap steps. On false, return BUILTIN_HALT. */
 bool builtin_charge_steps(struct builtin_ctx *ctx, uint64_t n);
+/* Spends fuel for work on numbers with so many digits. On false, return BUILTIN_HALT. */
+bool builtin_charge_digits(struct builtin_ctx *ctx, uint64_t digits);
 /* Allocates `n` values and spends fuel for them. Returns NULL at a limit; the
  * builtin must then halt. */
 struct value *builtin_items(struct builtin_ctx *ctx, size_t n);

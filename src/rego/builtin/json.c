@@ -147,11 +147,14 @@ builtin_json_marshal_with_options(struct builtin_ctx *ctx, const struct value *a
 	return sink_end(&sink, ret);
 }
 
+enum { JSON_BYTE_STEPS = 1, YAML_BYTE_STEPS = 32 };
+
 /* Checks the memory budget for the parsed form of `text` and spends fuel for it. */
 static bool
-charge_parse(struct builtin_ctx *ctx, struct value text)
+charge_parse(struct builtin_ctx *ctx, struct value text, uint64_t byte_steps)
 {
-	return arena_room(ctx->arena, (size_t)text.len * 16) && builtin_charge_steps(ctx, text.len);
+	return arena_room(ctx->arena, (size_t)text.len * 16) &&
+	    builtin_charge_steps(ctx, byte_steps * text.len);
 }
 
 enum builtin_status
@@ -167,8 +170,9 @@ builtin_read_json(struct builtin_ctx *ctx, struct str text, struct value *ret)
 enum builtin_status
 builtin_json_unmarshal(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return charge_parse(ctx, args[0]) ? builtin_read_json(ctx, value_str(args[0]), ret) :
-					    builtin_memory_exceeded(ctx);
+	return charge_parse(ctx, args[0], JSON_BYTE_STEPS) ?
+	    builtin_read_json(ctx, value_str(args[0]), ret) :
+	    builtin_memory_exceeded(ctx);
 }
 
 /* At a resource limit the validity is unknown, so the evaluation halts instead
@@ -187,7 +191,7 @@ builtin_json_is_valid(struct builtin_ctx *ctx, const struct value *args, struct 
 
 	if (args[0].tag != VALUE_STRING)
 		return builtin_bool(false, ret);
-	if (!charge_parse(ctx, args[0]))
+	if (!charge_parse(ctx, args[0], JSON_BYTE_STEPS))
 		return builtin_memory_exceeded(ctx);
 	limits.any_number = true;
 	return is_valid(value_from_json(ctx->arena, value_str(args[0]), &limits, &ignored,
@@ -200,7 +204,7 @@ builtin_yaml_unmarshal(struct builtin_ctx *ctx, const struct value *args, struct
 {
 	enum err e;
 
-	if (!charge_parse(ctx, args[0]))
+	if (!charge_parse(ctx, args[0], YAML_BYTE_STEPS))
 		return builtin_memory_exceeded(ctx);
 	e = yaml_to_data(ctx->arena, value_str(args[0]), ret, &ctx->diag);
 	return e == OK ? BUILTIN_OK : builtin_status_from_err(ctx, e);
@@ -213,7 +217,7 @@ builtin_yaml_is_valid(struct builtin_ctx *ctx, const struct value *args, struct 
 
 	if (args[0].tag != VALUE_STRING)
 		return builtin_bool(false, ret);
-	if (!charge_parse(ctx, args[0]))
+	if (!charge_parse(ctx, args[0], YAML_BYTE_STEPS))
 		return builtin_memory_exceeded(ctx);
 	return is_valid(yaml_to_data(ctx->arena, value_str(args[0]), &ignored, &ctx->diag), ret);
 }

@@ -382,6 +382,20 @@ expand(const struct finder *f, struct str template, struct sink *sink)
 	sink_str(sink, template);
 }
 
+/* Returns the steps of one expansion. A reference by name is compared with each group's. */
+static uint64_t
+expansion_steps(struct str template, size_t n_groups)
+{
+	enum { REFERENCE_STEPS = 8, TEXT_BYTES_PER_STEP = 16 };
+	uint64_t references = 0;
+
+	for (size_t i = 0; i < template.len; i++)
+		references += template.p[i] == '$';
+	if (references == 0)
+		return template.len / TEXT_BYTES_PER_STEP + 1;
+	return template.len + references * (REFERENCE_STEPS + n_groups);
+}
+
 enum builtin_status
 builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
@@ -389,6 +403,7 @@ builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args, struct 
 	struct finder f;
 	struct sink sink;
 	size_t done = 0;
+	uint64_t steps;
 	enum builtin_status status;
 	bool found;
 
@@ -396,15 +411,16 @@ builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args, struct 
 	    template.len > 0 && memchr(template.p, '$', template.len) != NULL, -1);
 	if (status != BUILTIN_OK)
 		return status;
+	steps = expansion_steps(template, f.n / 2);
 	sink_init(&sink, ctx);
-	while ((status = finder_next(&f, &found)) == BUILTIN_OK && found) {
+	while (!sink.full && (status = finder_next(&f, &found)) == BUILTIN_OK && found) {
+		if (!builtin_charge_steps(ctx, steps)) {
+			status = BUILTIN_HALT;
+			break;
+		}
 		sink_add(&sink, text.p + done, f.offsets[0] - done);
 		expand(&f, template, &sink);
 		done = f.offsets[1];
-		if (!builtin_charge_steps(ctx, template.len / 16 + 1))
-			status = BUILTIN_HALT;
-		if (status != BUILTIN_OK || sink.full)
-			break;
 	}
 	if (status != BUILTIN_OK) {
 		sink_drop(&sink);

@@ -89,6 +89,9 @@ builtin_indexof_n(struct builtin_ctx *ctx, const struct value *args, struct valu
 	if (!builtin_charge_steps(ctx, s.len))
 		return BUILTIN_HALT;
 	while ((at = str_find(s, part, from)) >= 0) {
+		/* Matches may overlap, and each one compares all of `part` again. */
+		if (!builtin_charge_steps(ctx, 2 * part.len))
+			return BUILTIN_HALT;
 		n++;
 		from = (size_t)at + rune_len(s, (size_t)at);
 	}

@@ -305,6 +305,8 @@ write_element(struct buf *out, const struct chunk *chunk, const struct civil *c)
 	}
 }
 
+enum { LAYOUT_BYTE_STEPS = 12 };
+
 enum builtin_status
 builtin_time_format(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
@@ -320,6 +322,8 @@ builtin_time_format(struct builtin_ctx *ctx, const struct value *args, struct va
 		return status;
 	civil = time_break_down(&t);
 	layout = layout_by_name(t.layout.len == 0 ? STR("RFC3339Nano") : t.layout);
+	if (!builtin_charge_steps(ctx, LAYOUT_BYTE_STEPS * layout.len))
+		return BUILTIN_HALT;
 	sink_init(&sink, ctx);
 	do {
 		chunk = next_chunk(layout);

@@ -7,7 +7,8 @@
 /* The limits of one policy. Patterns beyond them are compiled by the evaluations that use them. */
 enum {
 	PATTERNS_MAX = 250,
-	PATTERN_STEPS_MAX = 500 * 1000 * 1000, /* about two seconds */
+	/* About four seconds, of which three quarters are only spent if searches need it. */
+	PATTERN_STEPS_MAX = 1000 * 1000 * 1000,
 	PATTERN_BYTES_MAX = 256 << 20, /* Only hostile texts make the caches grow this far. */
 };
 
@@ -40,7 +41,11 @@ add(struct pattern_set *set, struct str text)
 
 	if (set->patterns->n == PATTERNS_MAX || map_has(set->patterns, text))
 		return;
-	if (regex_compile(text, &budget, &regex, NULL) == OK)
+	if (regex_compile(text, &budget, &regex, NULL) == OK && regex_share(regex, &budget) != OK) {
+		regex_free(regex);
+		regex = NULL;
+	}
+	if (regex != NULL)
 		set->bytes += regex_bytes(regex);
 	map_put(set->patterns, text, regex);
 }

@@ -1,7 +1,8 @@
 /* Compiles and runs regular expressions with RE2, within a budget.
  *
  * RE2 cannot be interrupted, and does not say how much work it did. Each call of RE2 is therefore
- * charged beforehand for its worst case, which is the pattern's atoms times the bytes of text.
+ * charged beforehand for its worst case, which is the pattern's size times the bytes of text.
+ * In that case the DFA outgrows its cache, and RE2 simulates the NFA, a hundred times slower.
  *
  * That would be far too much for a search that ends early in a long text. Splitting 1 MB at
  * 100,000 spaces would be charged for 50 GB. Charging only up to the end of each match would be
@@ -54,6 +55,19 @@ enum {
 	SEARCH_STEPS = 32,
 	INSTRUCTIONS_PER_SEARCH_STEP = 32, /* A search without a DFA allocates for each of them. */
 	OFFSETS_PER_ATOM_STEP = 16, /* Each thread of a search copies the captured offsets. */
+	OPTIONAL_COPY_STEPS = 2, /* per byte; each branches to the rest of the pattern */
+	/* The DFA of a longer pattern may outgrow its cache even if all atoms are literals. */
+	SHORT_PATTERN_ATOMS = 64,
+	LONG_PATTERN_ATOM_STEPS = 2, /* per byte, for each further atom */
+};
+
+/* Programs that are compiled when a search first needs them. Each takes about as long as the
+ * pattern's own. */
+enum lazy_program {
+	LAZY_REVERSE, /* RE2 runs it to find the start of a match. */
+	LAZY_PARTIAL,
+	LAZY_PARTIAL_REVERSE,
+	LAZY_PROGRAMS,
 };
 
 struct regex {
@@ -62,6 +76,8 @@ struct regex {
 	struct re2_program *_Atomic partial_program;
 	struct str partial_pattern;
 	struct pattern_size size;
+	uint64_t compile_steps;
+	bool is_paid[LAZY_PROGRAMS];
 	bool has_non_boundary, has_empty_loop;
 	struct str *group_names;
 	size_t n_groups;
@@ -113,6 +129,7 @@ regex_new(const struct translation *t, struct re2_program *program)
 		.program = program,
 		.partial_pattern = str_copy(arena, buf_str(&t->partial_pattern)),
 		.size = t->size,
+		.compile_steps = compile_steps(t),
 		.has_non_boundary = t->has_non_boundary,
 		.has_empty_loop = t->has_empty_loop,
 		.group_names = arena_array(arena, t->group_names.n, sizeof(struct str)),
@@ -196,6 +213,25 @@ regex_group_name(const struct regex *regex, size_t i)
 	return regex->group_names[i];
 }
 
+/* Charges for a lazy program, unless an earlier search or regex_share() has done so. */
+static bool
+pay_for_program(struct regex *regex, enum lazy_program program, const struct regex_budget *budget)
+{
+	if (regex->is_paid[program])
+		return true;
+	regex->is_paid[program] = budget->spend(budget->owner, regex->compile_steps);
+	return regex->is_paid[program];
+}
+
+enum err
+regex_share(struct regex *regex, const struct regex_budget *budget)
+{
+	for (enum lazy_program program = 0; program < LAZY_PROGRAMS; program++)
+		if (!pay_for_program(regex, program, budget))
+			return ERR_LIMIT;
+	return OK;
+}
+
 /* Returns the program of the partial pattern, or NULL if it cannot be used. */
 static const struct re2_program *
 get_partial_program(struct regex *regex)
@@ -237,20 +273,29 @@ next_boundary(struct str text, size_t at)
 	return at;
 }
 
+/* Returns the most steps for one byte of text, in a search that reports `n` offsets. */
+static uint64_t
+byte_steps(struct pattern_size size, size_t n)
+{
+	uint64_t further_atoms = size.atoms - MIN(size.atoms, (uint64_t)SHORT_PATTERN_ATOMS);
+
+	return 1 + size.atoms + size.class_steps + OPTIONAL_COPY_STEPS * size.optional_copies +
+	    LONG_PATTERN_ATOM_STEPS * further_atoms + size.atoms * n / OFFSETS_PER_ATOM_STEP;
+}
+
 /* Charges for a search of the text up to `end` that reports `n` offsets, and runs it. */
 static enum err
 run_program(struct search *s, const struct re2_program *program, size_t end, size_t n)
 {
 	const struct regex_budget *budget = s->budget;
 	uint64_t atoms = s->regex->size.atoms;
-	uint64_t steps_per_byte = 1 + atoms + atoms * n / OFFSETS_PER_ATOM_STEP;
 	uint64_t start_steps = SEARCH_STEPS +
 	    s->regex->size.instructions / INSTRUCTIONS_PER_SEARCH_STEP;
 	uint64_t steps;
 
 	/* Two lists have up to one thread for each atom, with its own copy of the offsets. */
 	if (!budget->room(budget->owner, 2 * atoms * n * sizeof(char *)) ||
-	    __builtin_mul_overflow(steps_per_byte, end - s->from + 1, &steps) ||
+	    __builtin_mul_overflow(byte_steps(s->regex->size, n), end - s->from + 1, &steps) ||
 	    !budget->spend(budget->owner, start_steps + steps))
 		return ERR_LIMIT;
 	s->found = re2_search(program, s->text.p, end, s->from, s->captures, n);
@@ -264,16 +309,22 @@ search_in_windows(struct search *s)
 
 	for (size_t window = FIRST_WINDOW_BYTES; window * WINDOW_GROWTH < remaining;
 	     window *= WINDOW_GROWTH) {
-		const struct re2_program *partial = get_partial_program(s->regex);
 		size_t end = next_boundary(s->text, s->from + window);
+		const struct re2_program *partial;
 		enum err e;
 
+		if (!pay_for_program(s->regex, LAZY_PARTIAL, s->budget) ||
+		    !pay_for_program(s->regex, LAZY_PARTIAL_REVERSE, s->budget))
+			return ERR_LIMIT;
+		partial = get_partial_program(s->regex);
 		if (partial == NULL)
 			break;
 		e = run_program(s, partial, end, MAX(s->n, (size_t)2));
 		if (e != OK || !s->found || s->captures[1] < end)
 			return e;
 	}
+	if (s->n != 0 && !pay_for_program(s->regex, LAZY_REVERSE, s->budget))
+		return ERR_LIMIT;
 	return run_program(s, s->regex->program, s->text.len, s->n);
 }
 

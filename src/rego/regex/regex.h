@@ -7,7 +7,7 @@
 
 #include "base/base.h"
 
-/* A compiled pattern. Any number of threads may search with it. */
+/* A compiled pattern. After regex_share(), any number of threads may search with it. */
 struct regex;
 
 enum { REGEX_PATTERN_BYTES_MAX = 1 << 20 };
@@ -27,6 +27,11 @@ enum { REGEX_NONE = UINT32_MAX }; /* offset of a group that did not match */
  * message, or ERR_LIMIT if the budget is exhausted or the pattern is too large or unsupported. */
 MUST_CHECK enum err regex_compile(struct str pattern, const struct regex_budget *budget,
     struct regex **ret, struct diag *diag);
+
+/* Charges now for the compilations that later searches may need. A search then costs the same
+ * whichever others came before it, so evaluations can share the regex. Returns ERR_LIMIT if the
+ * budget is exhausted. */
+MUST_CHECK enum err regex_share(struct regex *regex, const struct regex_budget *budget);
 
 /* Frees a regex. Accepts NULL. */
 void regex_free(struct regex *regex);

@@ -38,6 +38,10 @@ enum { CLASS_ATOMS = 3 };
  * separate ranges to choose from. */
 enum { ITEMS_PER_ATOM = 4, ITEMS_COUNTED_MAX = 64 };
 
+/* A search without a DFA tries the ranges of a class one after the other, and the first bytes of a
+ * Unicode class have dozens. Only classes can make a short pattern outgrow its DFA. */
+enum { CLASS_ATOM_STEPS = 2, UNICODE_CLASS_STEPS = 32 };
+
 enum { UNICODE_CLASS_RANGES = 700 }; /* \pL has about 650. */
 
 /* The size of one character or class. */
@@ -155,6 +159,7 @@ push_operand(struct scanner *s, struct operand next)
 	sum->size.atoms += s->last.size.atoms;
 	sum->size.instructions += s->last.size.instructions;
 	sum->size.optional_copies += s->last.size.optional_copies;
+	sum->size.class_steps += s->last.size.class_steps;
 	sum->copies = MAX(sum->copies, s->last.copies);
 	sum->reads_text |= s->last.reads_text;
 	s->last = next;
@@ -383,6 +388,7 @@ scan_atom(struct scanner *s)
 {
 	char first = s->text.p[s->at];
 	struct class_size size = { .instructions = first == '.' ? WIDE_INSTRUCTIONS : 0 };
+	bool is_class = first == '.' || first == '[' || is_at_class_escape(s);
 	struct operand operand;
 	size_t from = s->at;
 	enum err e;
@@ -402,6 +408,9 @@ scan_atom(struct scanner *s)
 	size.instructions += MIN(size.unicode_instructions, (uint64_t)UNICODE_UNION_INSTRUCTIONS);
 	operand = atom(size.instructions, !is_assertion(text_since(s, from)));
 	operand.size.atoms += MIN(size.items, (uint64_t)ITEMS_COUNTED_MAX) / ITEMS_PER_ATOM;
+	if (is_class)
+		operand.size.class_steps = CLASS_ATOM_STEPS * operand.size.atoms +
+		    (size.unicode_instructions != 0 ? UNICODE_CLASS_STEPS : 0);
 	atom_end(s, operand);
 	return e;
 }
@@ -573,6 +582,7 @@ repeat_operand(struct scanner *s, struct repetition r, struct str text)
 	if (r.min > r.max || last->copies > COPIES_MAX)
 		return pattern_error(s->diag, "invalid repeat count", text);
 	last->size.atoms *= copies;
+	last->size.class_steps *= copies;
 	/* Each copy may need an instruction that skips or repeats it. */
 	last->size.instructions = (last->size.instructions + 1) * copies;
 	last->size.optional_copies = last->size.optional_copies * copies + (r.max - r.min);

@@ -13,6 +13,8 @@ struct pattern_size {
 	uint64_t instructions;
 	/* The copies that may be skipped: one for x?, and five for x{2,7}. */
 	uint64_t optional_copies;
+	/* The steps for one byte of text that its classes take in addition to their atoms. */
+	uint64_t class_steps;
 };
 
 struct translation {

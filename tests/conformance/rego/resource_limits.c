@@ -14,6 +14,7 @@ enum {
 	NESTED = 100 * 1000,
 	LONG = 10 << 20, /* bytes in a long string */
 	FUEL_LOW = 20 * 1000 * 1000,
+	FUEL_BRIEF = 200 * 1000, /* about 10 ms */
 };
 
 struct hostile_case {
@@ -124,6 +125,29 @@ static const struct hostile_case cases[] = {
 	{ "catastrophic_glob",
 	    "p := glob.match(concat(\"\", [input, \"c\"]), [], concat(\"\", [\"%s\", \"b\"]))",
 	    "a*", "\"%s\"", 1000, 0, "false" },
+	{ "regex_of_unicode_classes", "p := regex.match(`a\\pL{20}!`, input)", "ab", "\"%s\"",
+	    10000, FUEL_BRIEF, "eval_cancel_error" },
+	{ "ordinary_regex_in_a_long_text", "p := regex.match(`(?i)(password|token)\\s*=`, input)",
+	    "ab", "\"%s\"", 25000, FUEL_BRIEF, "false" },
+	{ "references_to_many_groups",
+	    "p := count(regex.replace(\"aaaa\", \"%s\", replace(input, \"(?P<a>)\", \"$zz$zz$zz$zz\")))",
+	    "(?P<a>)", "\"%s\"", 450, FUEL_BRIEF, "eval_cancel_error" },
+	{ "short_glob_of_many_stars",
+	    "p := count([1 | some i in numbers.range(1, 500)\n"
+	    "\tglob.match(\"*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a\", [], substring(input, i %% 2, -1))])",
+	    "a", "\"%s\"", 999, FUEL_BRIEF, "eval_cancel_error" },
+	{ "overlapping_matches", "p := count(indexof_n(input, substring(input, 0, 2000)))", "a",
+	    "\"%s\"", 20000, FUEL_BRIEF, "eval_cancel_error" },
+	{ "long_yaml", "p := yaml.is_valid(input)", "1,", "\"[%s1]\"", 100000, FUEL_BRIEF,
+	    "eval_cancel_error" },
+	{ "long_time_layout", "p := count(time.format([1, \"UTC\", input]))", "1 ", "\"%s\"",
+	    200000, FUEL_BRIEF, "eval_cancel_error" },
+	{ "product_of_long_numbers",
+	    "p := count([x | some i in numbers.range(1, 20); x := input * i])", "9", "%s", 20000,
+	    FUEL_BRIEF, "eval_cancel_error" },
+	{ "shifts_of_a_long_number",
+	    "p := count([x | some i in numbers.range(1, 20); x := bits.rsh(input, 99999 + i)])",
+	    "9", "%s", 20000, FUEL_BRIEF, "eval_cancel_error" },
 	{ "range_of_1e12", "p := count(numbers.range(1, 1e12))", "", NULL, 0, 0,
 	    "eval_cancel_error" },
 	{ "range_of_1e7", "p := count(numbers.range(1, 1e7))", "", NULL, 0, 0, "10000000" },

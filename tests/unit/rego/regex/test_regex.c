@@ -133,8 +133,10 @@ TEST(search_time_is_linear)
 
 	for (i = 0; i < ARRAY_LEN(patterns); i++) {
 		struct regex *regex = compiled(patterns[i]);
-		uint64_t small = steps(regex, 4096);
+		uint64_t small;
 
+		assert_int_equal(regex_share(regex, &budget), OK);
+		small = steps(regex, 4096);
 		assert_true(small > 0);
 		assert_true(steps(regex, 40960) <= 12 * small);
 		regex_free(regex);
@@ -176,6 +178,39 @@ TEST(search_is_charged_for_the_text_beyond_its_match)
 {
 	/* Each search reads to the end, to learn that the first alternative does not match. */
 	assert_true(steps_of_all_matches("a*b|a", "a", 1000, 1000) >= 1000 * 1000 / 2);
+}
+
+static uint64_t
+steps_per_byte(const char *pattern)
+{
+	struct regex *regex = compiled(pattern);
+	uint64_t n;
+
+	assert_int_equal(regex_share(regex, &budget), OK);
+	n = steps(regex, 1000);
+	regex_free(regex);
+	return n / 1000;
+}
+
+/* The lower bounds are the measured worst cases, at 10 ns for a step. */
+TEST(search_is_charged_for_its_time_without_a_dfa)
+{
+	assert_true(steps_per_byte("x[xy]{800}!") >= 1200);
+	assert_true(steps_per_byte("x\\pL{100}!") >= 1800);
+	assert_true(steps_per_byte("(x?){500}x{500}!") >= 4200);
+	assert_in_range(steps_per_byte("checkout-(eu|us)-\\d+"), 1, 30);
+}
+
+TEST(lazy_programs_are_charged_once_or_when_shared)
+{
+	struct regex *own = compiled("\\pL{9}!"), *shared = compiled("\\pL{9}!");
+	uint64_t first = steps(own, 1000), later = steps(own, 1000);
+
+	assert_true(first > later + 1000000);
+	assert_int_equal(regex_share(shared, &budget), OK);
+	assert_int_equal(steps(shared, 1000), later);
+	regex_free(own);
+	regex_free(shared);
 }
 
 TEST(match_is_found_across_the_end_of_any_window)
