@@ -8,6 +8,7 @@ regent_SOURCES = \
 	src/cli/admin/audit_verify.c \
 	src/cli/admin/backup.c \
 	src/cli/admin/bundle_diff.c \
+	src/cli/admin/bundle_list.c \
 	src/cli/admin/bundles.c \
 	src/cli/admin/capacity_notice.c \
 	src/cli/admin/capacity_notice.h \

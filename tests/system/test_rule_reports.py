@@ -161,7 +161,7 @@ def test_expensive_package_throttles_only_its_namespace(make_fleet, tmp_path):
     def is_throttled():
         for key in blog:
             agent.post("/v1/signals", {"target": key, "gauges": {"n": 5000}})
-        return any(p["id"] == "quota_reached:eu:blog/cpu" for p in problems())
+        return any(p["id"] == "quota_reached:eu/blog:cpu" for p in problems())
 
     agent = fleet.agent("n1", "eu")
     wait_until(is_throttled, 120, problems)

@@ -1,4 +1,4 @@
-/* regent bundle: push, list, activate, roll back and delete policy bundle
+/* regent bundle: push, activate, roll back and delete policy bundle
  * versions, and configure a bundle source for polling. */
 #include <inttypes.h>
 
@@ -203,15 +203,6 @@ push_bundle(const struct call *call)
 }
 
 static enum exit_code
-list_in_scope(const struct call *call, const char *cmd, const struct show_column columns[])
-{
-	const struct resource_options *options = call->options;
-	enum exit_code code = scope_options_check(call->command, options->region, options->space);
-
-	return code == EXIT_OK ? resource_list(call, cmd, columns) : code;
-}
-
-static enum exit_code
 run_bundle_source_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
@@ -227,8 +218,10 @@ run_bundle_source_list(const struct call *call)
 		{ "NOTE", "source.note", false },
 		{ NULL, NULL, false },
 	};
+	const struct resource_options *options = call->options;
+	enum exit_code code = scope_options_check(call->command, options->region, options->space);
 
-	return list_in_scope(call, "bundle source list", columns);
+	return code == EXIT_OK ? resource_list(call, "bundle source list", columns) : code;
 }
 
 static enum exit_code
@@ -242,26 +235,6 @@ run_bundle_source_set(const struct call *call)
 	    FIELDS({ "url", value_string_c(call->args[0]) },
 		{ "folder", wire_text_c(options->folder) },
 		{ "every_ns", value_int(options->every_ns) }));
-}
-
-static enum exit_code
-run_bundle_list(const struct call *call)
-{
-	static const struct show_column columns[] = {
-		{ "REGION", "region", false },
-		{ "NAMESPACE", "namespace", false },
-		{ "VERSION", "version", false },
-		{ "ACTIVE", "active", false },
-		{ "REVISION", "activation", false },
-		{ "SHA256", "sha256", false },
-		{ "BYTES", "size", false },
-		{ "USER", "user", false },
-		{ "TIME", "time", true },
-		{ "NOTE", "note", false },
-		{ NULL, NULL, false },
-	};
-
-	return list_in_scope(call, "bundle list", columns);
 }
 
 static enum exit_code
@@ -330,8 +303,11 @@ run_bundle_delete(const struct call *call)
 
 RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
     "Validate, store and activate a bundle", push_table,
-    CONFIRM_ABOUT "\n\nThe controller also runs the bundle's tests, so the default timeout "
-		  "is 1m.");
+    "--region and --namespace select the bundle's scope: * for all regions, a region, or one "
+    "namespace of a region. Each scope has its own versions, and an object gets the rules of its "
+    "three scopes together; see regent help layers.\n\n" CONFIRM_ABOUT
+    "\n\nThe controller also runs the bundle's tests, so the default timeout "
+    "is 1m.");
 const struct command command_bundle_source_set = {
 	.name = "bundle source set",
 	.arguments = "URL",
@@ -354,12 +330,11 @@ RESOURCE_COMMAND(bundle_source_delete, "bundle source delete", "", 0,
     "Stop polling, and keep the active version", source_delete_table);
 RESOURCE_COMMAND(bundle_source_list, "bundle source list", "", 0,
     "List bundle sources and their last errors", list_table);
-RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", list_table);
 RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
     "Show the active bundle version, or the one given by --version", one_version_table);
 RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0,
     "Activate a stored bundle version", activate_table, CONFIRM_ABOUT);
 RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
-    "Roll back to the policy that applied before", version_table);
+    "Roll back a scope to the bundle that it had before", version_table);
 RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,
     "Delete one bundle version, or all versions of a scope", delete_table);

@@ -34,7 +34,8 @@ struct data_options {
 	    "Apply the change even if it would be held", NULL }
 /* clang-format on */
 
-static const struct option list_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE,
+static const struct option list_table[] = { CLIENT_OPTIONS,
+	SCOPE_OPTIONS(struct data_options, "Select this region, or * (default: all scopes)"),
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", "Show at most N rows (default all)", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
 static const struct option history_table[] = { CLIENT_OPTIONS, OPTIONS_SCOPE, CLIENT_OPTION_STALE,
@@ -306,7 +307,9 @@ DATA(data_source_set, "data source set", "PATH URL", 2, "Poll a URL for a data d
     "fails or the document is too large or rejected, the last good document is kept and data list "
     "shows the error. data put or data delete on the same path stops the polling.",
     pull_table);
-DATA(data_list, "data list", "", 0, "List data documents", NULL, list_table);
+DATA(data_list, "data list", "", 0, "List data documents",
+    "Lists the documents of a region and of its namespaces, or without --region those of all scopes. With --namespace, it also lists the documents of outer scopes under shared/, which the namespace's bundle can read.",
+    list_table);
 DATA(data_show, "data show", "PATH", 1, "Show a data document", NULL, show_table);
 DATA(data_delete, "data delete", "PATH", 1, "Delete a data document",
     "The path becomes undefined for policies. If a policy's result is then undefined, the previous "

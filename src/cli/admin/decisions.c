@@ -15,8 +15,7 @@ struct decisions_options {
 /* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "Select this region; * is the default for regions without their " \
-	    "own bundle", NULL }
+	    "Select this region", NULL }
 
 #define OPTION_LIMIT \
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \

@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 
 #include "cli/admin/resource.h"
+#include "cli/admin/scope_options.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"
 
@@ -209,8 +210,7 @@ find_region(const struct call *call)
 #define REGION(FIELD) FIELD(region, STR, REQUIRED, "region name")
 WIRE_STRUCT(region, REGION)
 
-/* Returns true if `rows` contains the region. Every cluster has the default
- * region "*". */
+/* Returns true if `rows` contains the region. Every cluster has "*". */
 static bool
 has_region(struct value rows, const char *name)
 {
@@ -239,30 +239,44 @@ is_duplicate(const struct fanout *fanout, const struct cluster *cluster)
 	return false;
 }
 
-#define ACTIVE(FIELD) \
-	FIELD(region, STR, REQUIRED, "region of the bundle; * is the default") \
-	FIELD(sha256, STR, REQUIRED, "hash of the archive")
+#define ACTIVE(FIELD) FIELD(sha256, STR, REQUIRED, "hash of the archive")
 WIRE_STRUCT(active, ACTIVE)
 
-/* Reads the bundle that the region uses in `cluster`. */
+static struct scope
+selected_scope(const struct fanout *fanout)
+{
+	const struct resource_options *options = fanout->call->options;
+
+	return scope_from_options(options->region, options->space);
+}
+
+/* Reads the active bundle of the command's scope in `cluster`. Returns EXIT_NOTFOUND if it has
+ * none. It prints other errors, unless `is_quiet`. */
 static enum exit_code
-active_get(const struct fanout *fanout, const struct cluster *cluster, const char *region,
+active_get(const struct fanout *fanout, const struct cluster *cluster, bool is_quiet,
     struct active *ret)
 {
 	struct arena *arena = fanout->call->arena;
+	struct buf error = { 0 };
 	struct value result;
-	enum exit_code code = client_call(options_for(fanout, cluster), arena, "bundle show",
-	    OBJECT(arena, { "region", value_string_c(region) }), STR(""), &result);
+	enum exit_code code;
 
+	client_capture_errors(&error);
+	code = client_call(options_for(fanout, cluster), arena, "bundle show",
+	    scope_args(arena, selected_scope(fanout)), STR(""), &result);
+	client_capture_errors(NULL);
 	if (code == EXIT_OK)
 		active_read(result, ret);
+	else if (code != EXIT_NOTFOUND && !is_quiet)
+		command_print_error(&error);
+	buf_fini(&error);
 	return code;
 }
 
 /* Checks that all selected clusters have the same active bundle. Skips clusters
- * where the region uses the default bundle. */
+ * where the scope has none. */
 static enum exit_code
-clusters_compare(struct fanout *fanout, const char *region)
+clusters_compare(struct fanout *fanout)
 {
 	const struct cluster *first = NULL;
 	struct str sha256 = STR("");
@@ -279,11 +293,11 @@ clusters_compare(struct fanout *fanout, const char *region)
 		if (cluster->state != PENDING)
 			continue;
 		client_set_error_prefix(cluster->context);
-		code = active_get(fanout, cluster, region, &active);
+		code = active_get(fanout, cluster, false, &active);
 		client_set_error_prefix(NULL);
-		if (code != EXIT_OK)
+		if (code != EXIT_OK && code != EXIT_NOTFOUND)
 			return code;
-		if (!str_eq_c(active.region, region)) {
+		if (code == EXIT_NOTFOUND) {
 			cluster->state = SKIPPED;
 		} else if (first == NULL) {
 			first = cluster;
@@ -295,9 +309,9 @@ clusters_compare(struct fanout *fanout, const char *region)
 			    first->context, cluster->context);
 		}
 	}
-	return first != NULL ?
-	    EXIT_OK :
-	    client_error(EXIT_NOTFOUND, "no cluster has a bundle of its own for region %s", region);
+	return first != NULL ? EXIT_OK :
+			       client_error(EXIT_NOTFOUND, "no cluster has an active bundle in %s",
+				   scope_describe(fanout->call->arena, selected_scope(fanout)));
 }
 
 #define CHECKED(FIELD) \
@@ -313,7 +327,6 @@ push_check(const struct fanout *fanout, struct cluster *cluster)
 	struct resource_options *options = (void *)options_for(fanout, cluster);
 	struct call call = *fanout->call;
 	struct value result = VALUE_UNDEF;
-	struct buf ignored = { 0 };
 	struct checked checked;
 	struct active active;
 	enum exit_code code;
@@ -325,12 +338,9 @@ push_check(const struct fanout *fanout, struct cluster *cluster)
 	if (code != EXIT_OK || options->no_activate)
 		return code;
 	checked_read(result, &checked);
-	client_capture_errors(&ignored); /* The region may have no bundle yet. */
-	if (active_get(fanout, cluster, options->region, &active) == EXIT_OK &&
-	    str_eq_c(active.region, options->region) && str_eq(active.sha256, checked.sha256))
+	if (active_get(fanout, cluster, true, &active) == EXIT_OK &&
+	    str_eq(active.sha256, checked.sha256))
 		cluster->state = DONE;
-	client_capture_errors(NULL);
-	buf_fini(&ignored);
 	if (cluster->state == DONE)
 		return client_error(EXIT_OK, "this bundle is already active");
 	return checked.needs_approval.len == 0 ?
@@ -367,8 +377,8 @@ clusters_choose(struct fanout *fanout, const char *region)
 	const struct resource_options *options = fanout->call->options;
 	bool found = false;
 
-	if (region == NULL)
-		return command_usage(fanout->call->command, "--region is required");
+	if (scope_options_require(fanout->call->command, region, options->space) != EXIT_OK)
+		return EXIT_USAGE;
 	for (size_t i = 0; i < fanout->n; i++) {
 		struct cluster *cluster = &fanout->clusters[i];
 		struct client_rows rows;
@@ -396,7 +406,7 @@ clusters_choose(struct fanout *fanout, const char *region)
 		    "no reachable cluster has region %s; use --context NAME to create it in one",
 		    region);
 	if (fanout->call->command == &command_bundle_rollback)
-		return clusters_compare(fanout, region);
+		return clusters_compare(fanout);
 	if (!options->confirm.dry_run)
 		return fanout->n > 1 ? clusters_check_push(fanout) : EXIT_OK;
 	fanout->kind = READ;

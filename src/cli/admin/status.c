@@ -6,6 +6,7 @@
 
 #include "api/problem.h"
 #include "api/row/row.h"
+#include "base/scope.h"
 #include "cli/explain/explain.h"
 #include "cli/admin/resource.h"
 
@@ -173,22 +174,49 @@ add_versions(const struct member_status *status, struct value value, struct buf 
 		    versions.cluster_format, versions.supported_format);
 }
 
+/* Appends the table of active bundles. Many namespaces are only counted. */
 static void
-add_bundles_and_member(const struct member_status *status, const struct report *report,
-    struct buf *out)
+add_bundles(struct value active, struct buf *out)
 {
+	enum { NAMESPACES_LISTED_MAX = 10 };
 	static const struct show_column columns[] = {
-		{ "REGION", "region", false },
+		{ "SCOPE", "scope", false },
 		{ "BUNDLE", "version", false },
 		{ "SINCE", "time", true },
 		{ "USER", "user", false },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },
 	};
+	struct arena *arena = arena_new();
+	VEC(struct value) rows = { 0 };
+	size_t n_namespaces = 0;
 
+	for (uint32_t i = 0; i < active.len; i++)
+		n_namespaces += value_defined(wire_get(active.items[i], "namespace"));
+	for (uint32_t i = 0; i < active.len; i++) {
+		struct row_object_ref ref;
+
+		row_object_ref_read(active.items[i], &ref);
+		if (ref.namespace.len == 0 || n_namespaces <= NAMESPACES_LISTED_MAX)
+			avec_push(arena, &rows,
+			    value_object_with(arena, ref.raw, value_string_c("scope"),
+				value_string_c(scope_text(arena, SCOPE_OF(ref)))));
+	}
+	if (rows.n != 0)
+		show_table_text(value_array(rows.items, rows.n), columns, out);
+	if (n_namespaces > NAMESPACES_LISTED_MAX)
+		buf_printf(out, "%zu namespaces have bundles; see regent bundle list.\n",
+		    n_namespaces);
+	arena_free(arena);
+}
+
+static void
+add_bundles_and_member(const struct member_status *status, const struct report *report,
+    struct buf *out)
+{
 	buf_add_byte(out, '\n');
 	if (status->active.len != 0)
-		show_table_text(status->active, columns, out);
+		add_bundles(status->active, out);
 	else
 		buf_add_c(out,
 		    "No bundle is active: the built-in policy scales targets and opens "

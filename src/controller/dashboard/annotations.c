@@ -33,6 +33,24 @@ static const struct {
 	{ STATE_RELEASE_CIRCUIT, "operator", "released" },
 };
 
+static bool
+is_about_object(size_t i)
+{
+	return strcmp(annotations[i].kind, "operator") == 0;
+}
+
+/* Returns the scope of a bundle or a document. The key of a document is REGION/PATH, or
+ * REGION/NAMESPACE:PATH. */
+static struct str
+scope_name(const struct row_audit *row, size_t i)
+{
+	ptrdiff_t colon = str_find(row->key, STR(":"), 0);
+
+	if (strcmp(annotations[i].kind, "bundle") == 0)
+		return row->key;
+	return colon < 0 ? state_path_scope(row->key).region : str_from(row->key.p, (size_t)colon);
+}
+
 /* Returns a label such as "checkout overridden to 12" or "eu policy set to version 14". */
 static const char *
 short_text(struct arena *arena, struct str key, const char *label, struct value args)
@@ -55,12 +73,6 @@ short_text(struct arena *arena, struct str key, const char *label, struct value 
 	    audit_args.state.len != 0 ? " to " : "", STR_ARG(audit_args.state));
 }
 
-static bool
-is_about_object(size_t i)
-{
-	return strcmp(annotations[i].kind, "operator") == 0;
-}
-
 static struct value
 annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 {
@@ -70,6 +82,7 @@ annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 	    { "kind", value_string_c(annotations[i].kind) },
 	    { "key", object ? value_string(row->key) : VALUE_UNDEF },
 	    { "region", value_string(state_path_scope(row->key).region) },
+	    { "scope", object ? VALUE_UNDEF : value_string(scope_name(row, i)) },
 	    { "user", row_text(row->user) }, { "note", row_text(row->note) },
 	    { "label",
 		value_string_c(short_text(arena, row->key, annotations[i].label, row->args)) });
@@ -100,7 +113,7 @@ timeline_annotations_read(struct region_filter *filter, struct arena *arena, uin
 			k++;
 		if (k < ARRAY_LEN(annotations) &&
 		    region_filter_allows(filter,
-			is_about_object(k) ? row.key : state_path_scope(row.key).region))
+			is_about_object(k) ? row.key : scope_name(&row, k)))
 			list[n++] = annotation_value(arena, &row, k);
 	}
 	*ret = value_array(list, n);

@@ -28,21 +28,58 @@ version_value(struct arena *arena, struct value row)
 	    { "size", wire_u64(arena, version.size) });
 }
 
-/* Returns the versions of one region, newest first. */
-static struct value
-region_value(struct arena *arena, const struct row_active *active, struct value versions,
-    struct str region)
+struct scope_bundles {
+	struct row_active active;
+	VEC(struct value) versions; /* oldest first */
+};
+
+struct bundle_inventory {
+	struct arena *arena;
+	struct map scopes; /* from a scope's text to a struct scope_bundles */
+};
+
+static void
+add_version(void *data, struct value row, struct arena *scratch)
 {
-	struct value *list = arena_array(arena, versions.len, sizeof(*list));
-	size_t n = 0;
+	struct bundle_inventory *inventory = data;
+	struct arena *arena = inventory->arena;
+	struct scope_bundles *bundles;
+	struct row_version version;
+	struct str name;
 
-	for (uint32_t i = versions.len; i-- > 0;) {
-		struct row_version version;
-
-		row_version_read(versions.items[i], &version);
-		if (str_eq(version.region, region))
-			list[n++] = version_value(arena, versions.items[i]);
+	row_version_read(row, &version);
+	name = str_from_c(scope_text(scratch, SCOPE_OF(version)));
+	bundles = map_get(&inventory->scopes, name);
+	if (bundles == NULL) {
+		bundles = arena_zalloc(arena, sizeof(*bundles));
+		IGNORE_RESULT(map_put(&inventory->scopes, str_copy(arena, name), bundles));
 	}
+	avec_push(arena, &bundles->versions, value_copy(arena, version_value(scratch, row)));
+}
+
+static void
+add_active(void *data, struct value row, struct arena *scratch)
+{
+	struct bundle_inventory *inventory = data;
+	struct scope_bundles *bundles;
+	struct row_object_ref ref;
+
+	row_object_ref_read(row, &ref);
+	bundles = map_get(&inventory->scopes, str_from_c(scope_text(scratch, SCOPE_OF(ref))));
+	if (bundles != NULL)
+		row_active_read(value_copy(inventory->arena, row), &bundles->active);
+}
+
+/* Returns the versions of one scope, newest first. */
+static struct value
+scope_value(struct arena *arena, const struct scope_bundles *bundles)
+{
+	const struct row_active *active = &bundles->active;
+	size_t n = bundles->versions.n;
+	struct value *list = arena_array(arena, n, sizeof(*list));
+
+	for (size_t i = 0; i < n; i++)
+		list[i] = bundles->versions.items[n - 1 - i];
 	return OBJECT(arena,
 	    { "active", active->version == 0 ? VALUE_UNDEF : wire_u64(arena, active->version) },
 	    { "since", active->version == 0 ? VALUE_UNDEF : value_int(active->time / NS_PER_S) },
@@ -50,50 +87,31 @@ region_value(struct arena *arena, const struct row_active *active, struct value 
 	    { "rollout", rollout_for_display(arena, &active->rollout) });
 }
 
-static struct value
-bundles_value(struct request *request, struct value active, struct value versions)
-{
-	struct arena *arena = request->arena;
-	struct value all = value_object_from(NULL, 0);
-	struct str last = STR("");
-
-	for (uint32_t i = 0; i < versions.len; i++) {
-		struct row_active now = { .version = 0 };
-		struct row_version version;
-
-		row_version_read(versions.items[i], &version);
-		if (str_eq(version.region, last))
-			continue;
-		last = version.region;
-		for (uint32_t k = 0; k < active.len; k++) {
-			row_active_read(active.items[k], &now);
-			if (str_eq(now.region, last))
-				break;
-			now = (struct row_active){ .version = 0 };
-		}
-		all = value_object_with(arena, all, value_string(last),
-		    region_value(arena, &now, versions, last));
-	}
-	return all;
-}
-
 static void
 run_bundles(struct request *request)
 {
-	const struct state_list_query query = { .limit = 0 };
+	const struct state_list_query all = { .with_namespaces = true };
+	struct bundle_inventory inventory = { .arena = request->arena };
 	struct state_view *view = request_view(request);
-	struct value active = VALUE_UNDEF, versions = VALUE_UNDEF;
+	VEC(struct value_pair) scopes = { 0 };
+	struct map_entry *entry;
 	struct diag diag = { 0 };
 	enum err e;
 
 	if (view == NULL)
 		return;
-	e = state_list(view, STATE_TABLE_ACTIVE, &query, request->arena, &active, &diag);
+	e = table_scan_part(view, STATE_TABLE_VERSION, all, NULL, add_version, &inventory, &diag);
 	if (e == OK)
-		e = state_list(view, STATE_TABLE_VERSION, &query, request->arena, &versions, &diag);
+		e = table_scan_part(view, STATE_TABLE_ACTIVE, all, NULL, add_active, &inventory,
+		    &diag);
 	state_view_close(view);
+	for (size_t i = 0; (entry = map_next(&inventory.scopes, &i)) != NULL;)
+		avec_push(request->arena, &scopes,
+		    ((struct value_pair){
+			value_string(entry->key), scope_value(request->arena, entry->data) }));
+	map_fini(&inventory.scopes);
 	if (e == OK)
-		request_done(request, bundles_value(request, active, versions), 0);
+		request_done(request, value_object_from(scopes.items, scopes.n), 0);
 	else
 		request_fail_diag(request, &diag);
 }
@@ -172,20 +190,15 @@ run_files(struct request *request)
 {
 	struct files_job *files = arena_zalloc(request->arena, sizeof(*files));
 	struct state_view *view = request_view(request);
-	struct value row = VALUE_UNDEF;
 	struct diag diag = { 0 };
 	enum err e;
 
 	if (view == NULL)
 		return;
-	e = state_get(view, STATE_TABLE_VERSION,
-	    str_from_c(arena_printf(request->arena, STR_FMT "/%llu",
-		STR_ARG(request->routing.region),
-		(unsigned long long)get_files_args(request).version)),
-	    request->arena, &row, &diag);
+	e = state_get_version(view, SCOPE_OF(request->routing), get_files_args(request).version,
+	    request->arena, &files->version, &diag);
 	state_view_close(view);
 	files->request = request;
-	row_version_read(row, &files->version);
 	if (e != OK)
 		request_fail_diag(request, &diag);
 	else
@@ -402,6 +415,6 @@ const struct rpc_command inventory_commands[] = {
 	{ "dashboard agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, run_agents,
 	    agents_args_specs },
 	{ "dashboard bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ, run_bundles, NULL },
-	{ "dashboard files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_files, files_args_specs },
+	{ "dashboard files", ROW_VIEWER, SCOPE_NAMESPACE, ROUTE_READ, run_files, files_args_specs },
 	{ NULL },
 };

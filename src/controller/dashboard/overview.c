@@ -15,9 +15,11 @@ alert_value(const struct problem *problem, struct arena *arena)
 		{ "severity", value_int(type->severity) },
 		{ "status", value_string_c(problem->label) }, { "key", row_text(problem->key) },
 		{ "agent", row_text(problem->agent) },
-		/* The page links an alert with a region to that region's policies. */
+		/* The page links an alert with a region to the policies of its scope. */
 		{ "region",
 		    type->category == CATEGORY_ROLLOUT ? row_text(problem->region) : VALUE_UNDEF },
+		{ "scope",
+		    type->category == CATEGORY_ROLLOUT ? row_text(problem->scope) : VALUE_UNDEF },
 		{ "since", time_value(problem->since_s) },
 		{ "until", time_value(problem->until_s) },
 		{ "summary", value_string_c(problem->summary) },

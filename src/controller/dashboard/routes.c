@@ -262,6 +262,17 @@ number_read(const char *text, struct value *ret)
 	return end != text && *end == '\0' && n >= 0;
 }
 
+/* Adds the arguments `region` and `namespace` for a scope such as "eu/shop". */
+static struct value
+with_scope(struct arena *arena, struct value args, struct str text)
+{
+	struct scope scope = scope_copy(arena, scope_parse(text));
+
+	return value_merge(arena, args,
+	    OBJECT(arena, { "region", value_string(scope.region) },
+		{ "namespace", wire_text(scope.namespace) }));
+}
+
 /* Builds the arguments from the query and the path. Returns false after it has
  * written an error response. */
 static bool
@@ -290,18 +301,17 @@ args_read(const struct http_request *request, const struct route *path, struct a
 		}
 		args = value_object_with(arena, args, value_string_c(numbers[i][1]), number);
 	}
-	slash = strchr(rest, '/');
+	slash = strrchr(rest, '/');
 	if (strcmp(path->path, "bundles/") == 0) {
 		if (slash == NULL || !number_read(slash + 1, &number)) {
-			http_fail(response, 404, "the path must be bundles/REGION/VERSION");
+			http_fail(response, 404,
+			    "the path must be bundles/REGION/VERSION, or bundles/REGION/NAMESPACE/VERSION");
 			return false;
 		}
-		args = value_object_with(arena, args, value_string_c("region"),
-		    value_string_c(arena_strndup(arena, rest, (size_t)(slash - rest))));
+		args = with_scope(arena, args, str_from(rest, (size_t)(slash - rest)));
 		args = value_object_with(arena, args, value_string_c("version"), number);
 	} else if (strcmp(path->path, "rules/") == 0) {
-		args = value_object_with(arena, args, value_string_c("region"),
-		    value_string_c(arena_strdup(arena, rest)));
+		args = with_scope(arena, args, str_from_c(rest));
 	} else if (*rest != '\0') {
 		args = value_object_with(arena, args, value_string_c("key"),
 		    value_string_c(arena_strdup(arena, rest)));
@@ -441,6 +451,7 @@ is_same_origin(const struct http_request *request)
 #define ACT(FIELD) \
 	FIELD(key, ANY, OPTIONAL, "target or circuit") \
 	FIELD(region, ANY, OPTIONAL, "region of a bundle or rollout") \
+	FIELD(namespace, ANY, OPTIONAL, "its namespace") \
 	FIELD(state, ANY, OPTIONAL, "state of a circuit") \
 	FIELD(replicas, ANY, OPTIONAL, "size of a target") \
 	FIELD(version, ANY, OPTIONAL, "bundle version") \

@@ -42,15 +42,20 @@
  *   GET explain/KEY?at=
  *     The output of `regent explain --json`, with times in nanoseconds.
  *   GET bundles
- *     {REGION: {active, since, versions: [{version, time, user, note, from,
- *      size}]}}, newest first.
- *   GET bundles/REGION/VERSION
+ *     {SCOPE: {active, since, rollout, versions: [{version, time, user, note, from,
+ *      size}]}}, newest first. SCOPE is *, REGION or REGION/NAMESPACE.
+ *   GET bundles/SCOPE/VERSION
  *     {PATH: text}
- *   GET rules/REGION
- *     {version, evaluated, rules: [{kind, reason, package, file, line, count,
+ *   GET rules/SCOPE
+ *     {version, evaluated,
+ *      layers: [{scope, version, evaluated, affected, replaces, error, restricted, rules_omitted}],
+ *      rules: [{scope, kind, reason, package, file, line, count,
  *      objects: [{key, effect: decided, overruled, satisfied or failed}]}]}
- *     The active version has been evaluated for `evaluated` objects. A rule affects `count` of
- *     them, of which up to 20 are listed. `reason` is omitted if the rule computes it.
+ *     The layers are the active bundles of the scope, of its outer scopes and of a region's
+ *     namespaces, outermost first. Each has run for `evaluated` objects of the scope. `replaces`
+ *     lists packages of *. A `restricted` layer has only the rules that match the client's objects.
+ *     A rule affects `count` objects, of which up to 20 are listed. `reason` is omitted if the rule
+ *     computes it.
  *   GET cluster
  *     The output of `regent cluster status --json`.
  *   GET agents?filter=

@@ -1,13 +1,25 @@
-/* The rules of a region's active bundle, each with the objects that it affects now.
+/* The layers of a scope, and their rules, each with the objects that it affects now. The policies
+ * page and `regent bundle list` show them.
  *
- * A worker compiles the bundle, to list also the rules that match nothing. The event loop then
- * joins them with the latest tick results in the status cache. */
+ * A worker compiles the bundles, to list also the rules that match nothing. The event loop then
+ * joins them with the latest tick results in the status cache.
+ *
+ * A caller without a role for a layer's whole scope learns its version, and only those of its rules
+ * that affect the caller's objects. */
+#include <stdlib.h>
+
+#include "base/region_key.h"
 #include "controller/dashboard/internal.h"
 #include "controller/replica/eval_inputs.h"
+#include "controller/rpc/rbac.h"
 
 enum {
 	OBJECTS_PER_RULE_MAX = 20, /* that are listed; the rest are counted */
-	OBJECTS_MAX = 2 * RULES_MAX, /* of all rules, so that the response fits a message */
+	/* The totals of all layers, so that the response fits a message. */
+	RULES_LISTED_MAX = RULES_MAX,
+	OBJECTS_MAX = 2 * RULES_MAX,
+	/* With more namespaces, their rules are listed only for a request that selects one. */
+	NAMESPACES_COMPILED_MAX = 10,
 };
 
 struct affected_object {
@@ -16,44 +28,158 @@ struct affected_object {
 };
 
 struct rule_usage {
+	const struct rule *rule;
 	struct affected_object *listed; /* notable ones first, and then by key */
 	size_t n_listed, n_objects;
 	const char *last_key; /* A rule can match several zones of one circuit. */
+	bool has_match; /* Otherwise its objects are those for which its package fails. */
+	uint64_t id; /* from rule_use_id() */
+};
+
+struct layer_usage {
+	struct catalog_bundle bundle;
+	const char *name; /* the scope as text */
+	bool is_readable; /* The caller has a role for the whole scope. */
+	struct policy *policy; /* of this bundle alone; NULL if its rules are not listed */
+	VEC(struct rule_usage) rules;
+	struct map rules_by_id;
+	size_t n_evaluated, n_affected; /* objects; the latter match any of its rules */
 };
 
 struct usage_job {
 	struct request *request;
-	struct row_active active;
-	struct policy *policy; /* NULL if no bundle is active */
-	struct rule_usage *usage; /* one for each rule */
+	struct scope scope; /* "*" if the request names none */
+	VEC(struct layer_usage) layers; /* outermost first, and then by name */
+	struct map layers_by_name;
+	size_t rules_max; /* per layer */
 	size_t listed_max; /* per rule */
 	struct diag diag;
 	enum err e;
 };
 
+/* Compiling the layers */
+
+/* All other scopes lie within "*", so selecting it selects only its own bundle. */
+static bool
+is_selected(const struct request *request, struct scope layer)
+{
+	if (str_eq_c(request->routing.region, "*") && scope_level(layer) != LEVEL_GLOBAL)
+		return false;
+	return rbac_overlaps_scope(request->access, layer);
+}
+
+static int
+by_level_and_name(const void *a, const void *b)
+{
+	const struct layer_usage *x = a, *y = b;
+	int order = (int)scope_level(y->bundle.scope) - (int)scope_level(x->bundle.scope);
+
+	return order != 0 ? order : strcmp(x->name, y->name);
+}
+
 static void
-compile_bundle(void *data)
+select_layers(struct usage_job *job, const struct catalog *catalog)
+{
+	const struct request *request = job->request;
+
+	for (size_t i = 0; i < catalog->bundles.n; i++) {
+		struct layer_usage layer = { .bundle = catalog->bundles.items[i] };
+
+		if (!is_selected(request, layer.bundle.scope))
+			continue;
+		layer.name = scope_text(request->arena, layer.bundle.scope);
+		layer.is_readable = state_access_can_read(request->access, str_from_c(layer.name));
+		avec_push(request->arena, &job->layers, layer);
+	}
+	if (job->layers.n != 0)
+		qsort(job->layers.items, job->layers.n, sizeof(*job->layers.items),
+		    by_level_and_name);
+}
+
+/* A bundle has the same rules with any documents, so none are read. The view is closed first,
+ * because an open one can block writes. */
+static enum err
+compile_layer(struct usage_job *job, struct layer_usage *layer)
+{
+	struct blob_set blobs = { .arena = arena_new() };
+	struct scope scope = layer->bundle.scope;
+	struct catalog catalog = { 0 };
+	struct state_view *view = NULL;
+	enum err e = replica_open_view(job->request->replica, &view, &job->diag);
+
+	catalog_set_bundle(blobs.arena, &catalog, layer->bundle);
+	if (e == OK)
+		e = blob_set_fill(&blobs, &catalog, scope, stored_blob_reader(view), &job->diag);
+	state_view_close(view);
+	if (e == OK) {
+		struct policy_cache *cache = policy_cache_new();
+
+		layer->policy = policy_cache_get(cache, &catalog, scope, blob_set_reader(&blobs));
+		policy_cache_free(cache);
+	}
+	blob_set_fini(&blobs);
+	arena_free(blobs.arena);
+	return e;
+}
+
+static void
+compile_layers(void *data)
 {
 	struct usage_job *job = data;
 	struct request *request = job->request;
-	struct rego_errors errors = { .arena = request->arena };
-	struct value row = VALUE_UNDEF;
 	struct state_view *view;
-	struct bundle bundle;
+	struct catalog catalog;
+	size_t n_outer = 0, n_compiled;
 
 	job->e = replica_open_view(request->replica, &view, &job->diag);
 	if (job->e != OK)
 		return;
-	IGNORE_RESULT(state_active(view, request->routing.region, request->arena, &row, NULL));
-	row_active_read(row, &job->active);
-	if (job->active.version == 0) {
-		state_view_close(view);
+	job->e = state_catalog(view, job->scope, request->arena, &catalog, &job->diag);
+	state_view_close(view);
+	if (job->e != OK)
 		return;
+	select_layers(job, &catalog);
+	for (size_t i = 0; i < job->layers.n; i++)
+		n_outer += scope_level(job->layers.items[i].bundle.scope) != LEVEL_NAMESPACE;
+	n_compiled = job->layers.n - n_outer <= NAMESPACES_COMPILED_MAX ? job->layers.n : n_outer;
+	for (size_t i = 0; job->e == OK && i < n_compiled; i++)
+		job->e = compile_layer(job, &job->layers.items[i]);
+}
+
+/* Joining the rules with the objects */
+
+static struct str
+id_key(const uint64_t *id)
+{
+	return str_from((const char *)id, sizeof(*id));
+}
+
+static void
+index_layers(struct usage_job *job)
+{
+	size_t n_rules = 0, n_compiled = 0;
+
+	for (size_t i = 0; i < job->layers.n; i++) {
+		struct layer_usage *layer = &job->layers.items[i];
+		const struct rule_set *set = policy_rule_set(layer->policy);
+
+		IGNORE_RESULT(map_put(&job->layers_by_name, str_from_c(layer->name), layer));
+		for (size_t k = 0; k < set->rules.n; k++) {
+			const struct rule *rule = &set->rules.items[k];
+			struct rule_usage usage = { .rule = rule,
+				.id = rule_use_id(rule->kind, &rule->origin) };
+
+			avec_push(job->request->arena, &layer->rules, usage);
+		}
+		for (size_t k = 0; k < layer->rules.n; k++)
+			IGNORE_RESULT(map_put(&layer->rules_by_id,
+			    id_key(&layer->rules.items[k].id), &layer->rules.items[k]));
+		n_rules += set->rules.n;
+		n_compiled += layer->policy != NULL;
 	}
-	job->e = stored_bundle_read(view, VIEW_CLOSE, job->active.sha256, request->arena, &bundle,
-	    &job->diag);
-	if (job->e == OK && policy_new(&bundle, &job->policy, &errors, &job->diag) != OK)
-		job->e = err_set(&job->diag, ERR_SYNTAX, "cannot compile the active bundle");
+	job->rules_max = n_rules <= RULES_LISTED_MAX ? n_rules : RULES_LISTED_MAX / n_compiled;
+	job->listed_max = MIN((size_t)OBJECTS_PER_RULE_MAX,
+	    OBJECTS_MAX / (MIN(n_rules, (size_t)RULES_LISTED_MAX) + 1));
 }
 
 static bool
@@ -64,9 +190,8 @@ precedes(const struct affected_object *a, const struct affected_object *b)
 
 /* Counts the object for a rule, and inserts it into the rule's sorted list. */
 static void
-add_affected(struct usage_job *job, size_t rule, struct affected_object object)
+add_affected(struct usage_job *job, struct rule_usage *usage, struct affected_object object)
 {
-	struct rule_usage *usage = &job->usage[rule];
 	size_t i = usage->n_listed;
 
 	if (object.key == usage->last_key)
@@ -83,27 +208,45 @@ add_affected(struct usage_job *job, size_t rule, struct affected_object object)
 }
 
 static void
-add_object(struct usage_job *job, const struct status_object *object)
+add_matches(struct usage_job *job, struct layer_usage *layer, const struct status_object *object)
 {
-	const struct rule_set *set = policy_rule_set(job->policy);
 	const struct rule_facts *facts = &object->facts.rules;
-	size_t failed = 0;
+	enum scope_level level = scope_level(layer->bundle.scope);
+	bool is_affected = false;
 
 	for (size_t i = 0; i < facts->uses.n; i++) {
 		const struct rule_use *use = &facts->uses.items[i];
+		struct rule_usage *usage;
 
-		if (use->rule < set->rules.n)
-			add_affected(job, use->rule,
-			    (struct affected_object){ object->key, rule_effect_name(use->effect),
-				use->effect != RULE_SATISFIED });
+		if (use->level != level)
+			continue;
+		is_affected = true;
+		usage = map_get(&layer->rules_by_id, id_key(&use->id));
+		if (usage == NULL)
+			continue;
+		usage->has_match = true;
+		add_affected(job, usage,
+		    (struct affected_object){ object->key, rule_effect_name(use->effect),
+			use->effect != RULE_SATISFIED });
 	}
-	/* Both lists are sorted by package, so this is a merge join. */
-	for (size_t i = 0; i < set->rules.n && failed < facts->failed_packages.n;) {
-		int order = strcmp(set->rules.items[i].origin.package,
-		    facts->failed_packages.items[failed]);
+	layer->n_affected += is_affected;
+}
+
+/* Both lists are sorted by package, so this is a merge join. */
+static void
+add_failures(struct usage_job *job, struct layer_usage *layer, const struct status_object *object)
+{
+	const struct rule_facts *facts = &object->facts.rules;
+	enum scope_level level = scope_level(layer->bundle.scope);
+	size_t failed = 0;
+
+	for (size_t i = 0; i < layer->rules.n && failed < facts->failed_packages[level].n;) {
+		struct rule_usage *usage = &layer->rules.items[i];
+		int order = strcmp(usage->rule->origin.package,
+		    facts->failed_packages[level].items[failed]);
 
 		if (order == 0)
-			add_affected(job, i,
+			add_affected(job, usage,
 			    (struct affected_object){ object->key, "failed", true });
 		if (order > 0)
 			failed++;
@@ -112,17 +255,96 @@ add_object(struct usage_job *job, const struct status_object *object)
 	}
 }
 
-/* A canary's objects run another version, and other regions may share the bundle of `*`. */
-static bool
-is_included(const struct usage_job *job, const struct status_object *object)
+/* Returns the layer of the scope that `key` has at a level, or NULL. */
+static struct layer_usage *
+find_layer(const struct usage_job *job, struct str key, enum scope_level level)
 {
-	struct str region = job->request->routing.region;
-
-	return object->facts.rules.activation == job->active.activation &&
-	    object->facts.rules.version == job->active.version &&
-	    (str_eq_c(region, "*") || str_eq(region, object->group->region)) &&
-	    state_access_can_read(job->request->access, str_from_c(object->key));
+	if (level == LEVEL_GLOBAL)
+		return map_get(&job->layers_by_name, STR("*"));
+	return map_get(&job->layers_by_name,
+	    level == LEVEL_REGION ? region_key_region(key) : region_key_scope(key));
 }
+
+static void
+add_object(struct usage_job *job, const struct status_object *object)
+{
+	struct str key = str_from_c(object->key);
+
+	if (!scope_contains(job->scope, scope_parse(key)) ||
+	    !state_access_can_read(job->request->access, key))
+		return;
+	for (enum scope_level level = 0; level < (enum scope_level)SCOPE_LEVELS; level++) {
+		struct layer_usage *layer = find_layer(job, key, level);
+
+		/* A canary runs another version, and so does an object until its next tick. */
+		if (layer == NULL ||
+		    object->facts.rules.policy.activations[level] != layer->bundle.activation)
+			continue;
+		layer->n_evaluated++;
+		add_matches(job, layer, object);
+		add_failures(job, layer, object);
+	}
+}
+
+/* Replaced packages */
+
+/* Returns the compiled modules of a layer, or NULL. `layer` may be NULL. */
+static const struct rego_policy *
+get_modules(const struct layer_usage *layer)
+{
+	const struct policy_layer *compiled = layer == NULL ?
+	    NULL :
+	    policy_layer(layer->policy, scope_level(layer->bundle.scope));
+
+	return compiled == NULL || compiled->error != NULL ? NULL : compiled->rego;
+}
+
+/* Composable rules add up, every bundle has the same library, and tests decide nothing. */
+static bool
+is_replaceable(struct str package)
+{
+	return !str_eq_c(package, "data.rules") && !str_starts_with(package, STR("data.rules.")) &&
+	    !str_starts_with(package, STR("data.regent.")) && !str_ends_with(package, STR("_test"));
+}
+
+/* Returns the set of a layer's replaceable packages, as the keys of an object. */
+static struct value
+list_packages(struct arena *arena, const struct rego_policy *modules)
+{
+	VEC(struct value_pair) packages = { 0 };
+	const char *last = "";
+
+	for (size_t i = 0; modules != NULL && i < rego_policy_n_rules(modules); i++) {
+		const char *package = rego_policy_rule(modules, i).package;
+
+		if (strcmp(package, last) != 0 && is_replaceable(str_from_c(package)))
+			avec_push(arena, &packages,
+			    ((struct value_pair){
+				value_string_c(package + strlen("data.")), value_bool(true) }));
+		last = package;
+	}
+	return value_object_from(packages.items, packages.n);
+}
+
+/* Returns the packages of "*" that the bundle of a region replaces, or undefined. */
+static struct value
+replaced_packages(struct usage_job *job, const struct layer_usage *layer)
+{
+	struct arena *arena = job->request->arena;
+	VEC(struct value) replaced = { 0 };
+	struct value own, outer;
+
+	if (scope_level(layer->bundle.scope) != LEVEL_REGION || !layer->is_readable)
+		return VALUE_UNDEF;
+	own = list_packages(arena, get_modules(layer));
+	outer = list_packages(arena, get_modules(map_get(&job->layers_by_name, STR("*"))));
+	for (uint32_t i = 0; i < own.len; i++)
+		if (value_defined(value_get(outer, own.pairs[i].key)))
+			avec_push(arena, &replaced, own.pairs[i].key);
+	return replaced.n == 0 ? VALUE_UNDEF : value_array(replaced.items, replaced.n);
+}
+
+/* The response, which borrows from the policies and the status cache */
 
 static struct value
 reason_value(struct arena *arena, struct str reason)
@@ -132,16 +354,17 @@ reason_value(struct arena *arena, struct str reason)
 	return reason.len == 0 ? VALUE_UNDEF : value_string(utf8_to_valid(arena, reason));
 }
 
-/* The value borrows from the policy and the status cache. */
 static struct value
-rule_value(struct arena *arena, const struct rule *rule, const struct rule_usage *usage)
+rule_value(struct arena *arena, const struct layer_usage *layer, const struct rule_usage *usage)
 {
 	struct value *objects = arena_array(arena, usage->n_listed, sizeof(*objects));
+	const struct rule *rule = usage->rule;
 
 	for (size_t i = 0; i < usage->n_listed; i++)
 		objects[i] = OBJECT(arena, { "key", value_string_c(usage->listed[i].key) },
 		    { "effect", value_string_c(usage->listed[i].effect) });
-	return OBJECT(arena, { "kind", value_string_c(rule_kinds[rule->kind].name) },
+	return OBJECT(arena, { "scope", value_string_c(layer->name) },
+	    { "kind", value_string_c(rule_kinds[rule->kind].name) },
 	    { "reason", reason_value(arena, rule->reason) },
 	    { "package", value_string_c(rule->origin.package) },
 	    { "file", value_string_c(rule->origin.file) }, { "line", value_int(rule->origin.line) },
@@ -149,38 +372,85 @@ rule_value(struct arena *arena, const struct rule *rule, const struct rule_usage
 	    { "objects", value_array(objects, usage->n_listed) });
 }
 
+/* A compiler's message can quote the source. */
+static struct value
+error_value(const struct layer_usage *layer)
+{
+	const struct policy_layer *compiled = policy_layer(layer->policy,
+	    scope_level(layer->bundle.scope));
+
+	if (compiled == NULL || compiled->error == NULL)
+		return VALUE_UNDEF;
+	return value_string_c(layer->is_readable ? compiled->error : "the bundle cannot be loaded");
+}
+
+struct response {
+	VEC(struct value) layers;
+	VEC(struct value) rules;
+};
+
+static void
+add_layer(struct usage_job *job, const struct layer_usage *layer, struct response *response)
+{
+	struct arena *arena = job->request->arena;
+	size_t n_visible = 0;
+	struct value row;
+
+	for (size_t i = 0; i < layer->rules.n; i++) {
+		const struct rule_usage *usage = &layer->rules.items[i];
+
+		if ((layer->is_readable || usage->has_match) && n_visible++ < job->rules_max)
+			avec_push(arena, &response->rules, rule_value(arena, layer, usage));
+	}
+	row = OBJECT(arena, { "scope", value_string_c(layer->name) },
+	    { "version", wire_u64(arena, layer->bundle.version) },
+	    { "evaluated", wire_u64(arena, layer->n_evaluated) },
+	    { "affected", wire_u64(arena, layer->n_affected) },
+	    { "replaces", replaced_packages(job, layer) }, { "error", error_value(layer) },
+	    { "restricted", layer->is_readable ? VALUE_UNDEF : value_bool(true) },
+	    { "rules_omitted",
+		layer->policy == NULL || n_visible > job->rules_max ? value_bool(true) :
+								      VALUE_UNDEF });
+	avec_push(arena, &response->layers, row);
+}
+
+static struct value
+build_response(struct usage_job *job)
+{
+	const struct status_cache *cache = get_dashboard(job->request)->status_cache;
+	struct arena *arena = job->request->arena;
+	const struct status_object *object;
+	struct response response = { 0 };
+	const struct layer_usage *own;
+
+	index_layers(job);
+	for (size_t i = 0; (object = status_cache_next(cache, &i)) != NULL;)
+		add_object(job, object);
+	for (size_t i = 0; i < job->layers.n; i++)
+		add_layer(job, &job->layers.items[i], &response);
+	own = map_get(&job->layers_by_name, str_from_c(scope_text(arena, job->scope)));
+	return OBJECT(arena, { "version", wire_u64(arena, own == NULL ? 0 : own->bundle.version) },
+	    { "evaluated", wire_u64(arena, own == NULL ? 0 : own->n_evaluated) },
+	    { "layers", value_array(response.layers.items, response.layers.n) },
+	    { "rules", value_array(response.rules.items, response.rules.n) });
+}
+
 static void
 respond(void *data)
 {
 	struct usage_job *job = data;
-	const struct status_cache *cache = get_dashboard(job->request)->status_cache;
-	const struct rule_set *set = policy_rule_set(job->policy);
-	struct arena *arena = job->request->arena;
-	struct value *rows = arena_array(arena, set->rules.n, sizeof(*rows));
-	const struct status_object *object;
-	size_t n_evaluated = 0;
-	struct value rules;
+	struct value result = job->e != OK ? VALUE_UNDEF :
+					     value_copy(job->request->arena, build_response(job));
 
-	if (job->e != OK) {
+	for (size_t i = 0; i < job->layers.n; i++) {
+		map_fini(&job->layers.items[i].rules_by_id);
+		policy_free(job->layers.items[i].policy);
+	}
+	map_fini(&job->layers_by_name);
+	if (job->e == OK)
+		request_done(job->request, result, 0);
+	else
 		request_fail_diag(job->request, &job->diag);
-		return;
-	}
-	job->usage = arena_zalloc(arena, set->rules.n * sizeof(*job->usage));
-	job->listed_max = MIN((size_t)OBJECTS_PER_RULE_MAX, OBJECTS_MAX / (set->rules.n + 1));
-	for (size_t i = 0; (object = status_cache_next(cache, &i)) != NULL;) {
-		if (!is_included(job, object))
-			continue;
-		add_object(job, object);
-		n_evaluated++;
-	}
-	for (size_t i = 0; i < set->rules.n; i++)
-		rows[i] = rule_value(arena, &set->rules.items[i], &job->usage[i]);
-	rules = value_copy(arena, value_array(rows, set->rules.n));
-	policy_free(job->policy);
-	request_done(job->request,
-	    OBJECT(arena, { "version", wire_u64(arena, job->active.version) },
-		{ "evaluated", wire_u64(arena, n_evaluated) }, { "rules", rules }),
-	    0);
 }
 
 static void
@@ -189,14 +459,17 @@ run_rules(struct request *request)
 	struct usage_job *job = arena_zalloc(request->arena, sizeof(*job));
 
 	job->request = request;
-	if (request_require(request->routing.region, "region", &job->diag) != OK)
+	job->scope = SCOPE_OF(request->routing);
+	if (job->scope.region.len == 0)
+		job->scope.region = STR("*");
+	if (state_scope_check(job->scope, &job->diag) != OK)
 		request_fail_diag(request, &job->diag);
 	else
 		request_submit_read(request, get_dashboard(request)->rt->background_pool,
-		    compile_bundle, respond, job);
+		    compile_layers, respond, job);
 }
 
 const struct rpc_command rule_usage_commands[] = {
-	{ "dashboard rules", ROW_VIEWER, SCOPE_REGION, ROUTE_LEADER, run_rules, NULL },
+	{ "dashboard rules", ROW_VIEWER, SCOPE_LIST, ROUTE_LEADER, run_rules, NULL },
 	{ NULL },
 };

@@ -165,6 +165,8 @@ decide_one(struct walk *walk, const struct region *region, struct value row, str
 			.kind = kind, .row = row, .key = key, .observed = &outcome.observed },
 		    tick);
 	outcome.active = tick->active;
+	outcome.policy = policy_facts_get(tick->active.policy,
+	    job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET);
 	/* The mutex is held for one object at a time, so that reports are
 	 * ingested in between. */
 	windows_lock(job->evaluator->windows);

@@ -26,6 +26,7 @@ struct tick_outcome {
 	struct tick_result result;
 	struct policy_active
 	    active; /* the deciding version; only the worker may use its pointers */
+	struct policy_facts policy; /* what the event loop needs of `active` */
 	struct value recorded_inputs; /* the recorded inputs, or undefined */
 };
 

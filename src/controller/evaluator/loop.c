@@ -44,7 +44,6 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 {
 	const struct tick_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
-	struct rule_facts *rules;
 
 	for (size_t i = 0; i < result->rules.failures.n; i++)
 		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED, tick_names[job->kind],
@@ -63,13 +62,12 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		    &outcome->observed);
 		status_cache_update_graph(evaluator->status_cache, outcome->key, &outcome->graph);
 	}
-	rules = &status_cache_find(evaluator->status_cache, outcome->key)->facts.rules;
-	rules->version = outcome->active.version;
-	rules->activation = outcome->active.activation;
+	status_cache_find(evaluator->status_cache, outcome->key)->facts.rules.policy =
+	    outcome->policy;
 }
 
 static void
-export_rollouts(struct evaluator *evaluator)
+export_bundles(struct evaluator *evaluator)
 {
 	struct state_view *view;
 	struct arena *arena;
@@ -79,7 +77,7 @@ export_rollouts(struct evaluator *evaluator)
 		return;
 	arena = arena_new();
 	if (state_list(view, STATE_TABLE_ACTIVE, NULL, arena, &rows, NULL) == OK)
-		tick_metrics_rollouts(evaluator->gauges, arena, rows);
+		tick_metrics_bundles(evaluator->gauges, arena, rows);
 	state_view_close(view);
 	arena_free(arena);
 }
@@ -112,10 +110,10 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 	}
 	for (size_t i = 0; i < job->usage.n; i++)
 		tick_metrics_region(evaluator->gauges, kind, job->usage.items[i].region,
-		    job->number, job->usage.items[i].version, job->usage.items[i].ns);
+		    job->number, job->usage.items[i].ns);
 	if (kind == ROW_TARGET) {
 		evaluator->has_throttled_region = has_throttled_region;
-		export_rollouts(evaluator);
+		export_bundles(evaluator);
 	} else {
 		evaluator->circuit_tick_ns = job->elapsed_ns;
 	}

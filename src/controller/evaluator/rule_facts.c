@@ -152,14 +152,18 @@ add_failures(struct rule_facts *facts, const struct rule_results *results)
 	for (size_t i = 0; i < results->failures.n; i++) {
 		const struct rule_failure *failure = &results->failures.items[i];
 
-		vec_push(&facts->failed_packages, mem_strdup(failure->origin.package));
+		vec_push(&facts->failed_packages[failure->origin.level],
+		    mem_strdup(failure->origin.package));
 		if (i < FAILURES_NAMED_MAX)
 			buf_printf(&text, "%s%s fails at " ORIGIN_FMT ": %.*s%s",
 			    i == 0 ? "" : "; ", failure->origin.package,
 			    ORIGIN_ARG(failure->origin), FAILURE_TEXT_MAX, failure->text,
 			    strlen(failure->text) > FAILURE_TEXT_MAX ? "..." : "");
 	}
-	qsort(facts->failed_packages.items, facts->failed_packages.n, sizeof(char *), by_name);
+	for (size_t level = 0; level < SCOPE_LEVELS; level++)
+		if (facts->failed_packages[level].n != 0)
+			qsort(facts->failed_packages[level].items, facts->failed_packages[level].n,
+			    sizeof(char *), by_name);
 	if (results->failures.n > FAILURES_NAMED_MAX)
 		buf_printf(&text, "; and %zu more", results->failures.n - FAILURES_NAMED_MAX);
 	facts->texts[RULE_FACT_FAILURE] = take_text(&text);
@@ -167,12 +171,37 @@ add_failures(struct rule_facts *facts, const struct rule_results *results)
 
 /* All facts */
 
+struct policy_facts
+policy_facts_get(const struct policy *policy, enum row_object kind)
+{
+	const struct policy_layer *entry = kind == ROW_CIRCUIT ? policy_circuit_layer(policy) :
+								 policy_scaling_layer(policy);
+	struct policy_facts facts = { .has_entry_point = entry != NULL };
+
+	if (entry != NULL)
+		facts.entry_level = scope_level(entry->scope);
+	for (int level = 0; level < SCOPE_LEVELS; level++) {
+		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
+
+		facts.activations[level] = layer == NULL ? 0 : layer->activation;
+	}
+	return facts;
+}
+
+uint64_t
+rule_use_id(enum rule_kind kind, const struct rule_origin *origin)
+{
+	return hash_bytes(origin->file, strlen(origin->file)) +
+	    (uint64_t)origin->line * RULE__COUNT + kind;
+}
+
 /* Adds the `n` matches of one definition. */
 static void
 add_definition(struct rule_facts *facts, const struct rule_match *matches, size_t n,
     uint32_t desired)
 {
-	struct rule_use use = { (uint32_t)matches[0].rule, RULE_SATISFIED };
+	struct rule_use use = { rule_use_id(matches[0].kind, &matches[0].origin),
+		matches[0].origin.level, RULE_SATISFIED };
 
 	for (size_t i = 0; i < n; i++) {
 		if (use.effect == RULE_SATISFIED)
@@ -210,14 +239,16 @@ rule_facts_fini(struct rule_facts *facts)
 {
 	for (size_t i = 0; i < RULE_FACT_COUNT; i++)
 		mem_free(facts->texts[i]);
-	for (size_t i = 0; i < facts->failed_packages.n; i++)
-		mem_free(facts->failed_packages.items[i]);
+	for (size_t level = 0; level < SCOPE_LEVELS; level++) {
+		for (size_t i = 0; i < facts->failed_packages[level].n; i++)
+			mem_free(facts->failed_packages[level].items[i]);
+		vec_fini(&facts->failed_packages[level]);
+	}
 	for (size_t i = 0; i < facts->warnings.n; i++) {
 		mem_free(facts->warnings.items[i].location);
 		mem_free(facts->warnings.items[i].reasons);
 	}
 	vec_fini(&facts->uses);
-	vec_fini(&facts->failed_packages);
 	vec_fini(&facts->warnings);
 	*facts = (struct rule_facts){ 0 };
 }

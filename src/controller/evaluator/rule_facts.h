@@ -7,7 +7,7 @@
 
 enum { RULE_WARNINGS_MAX = 8 }; /* `warn` rules of one object that become problems */
 
-enum rule_fact { /* Each is a phrase that names a rule, with its file and line. */
+enum rule_fact { /* Each is a phrase that names a rule, with its scope, file and line. */
 	RULE_FACT_WINNER, /* the rule that has decided */
 	RULE_FACT_CEILING, /* a ceiling or hold that allows no further replica */
 	RULE_FACT_FLOOR, /* a floor or hold that allows no scale-in */
@@ -18,20 +18,27 @@ enum rule_fact { /* Each is a phrase that names a rule, with its file and line. 
 };
 
 struct rule_use { /* a definition that matches */
-	uint32_t rule; /* its index in the rule_set */
+	uint64_t id; /* from rule_use_id() */
+	enum scope_level level; /* of its layer */
 	enum rule_effect effect;
 };
 
 struct rule_warning { /* the matches of one definition of `warn` */
-	char *location; /* FILE:LINE */
+	char *location; /* SCOPE: FILE:LINE */
 	char *reasons;
 };
 
+struct policy_facts { /* the layers that have decided */
+	uint64_t activations[SCOPE_LEVELS]; /* 0 for a level without a bundle */
+	bool has_entry_point; /* A layer has the package `scaling`, or that for circuits. */
+	enum scope_level entry_level; /* of that layer */
+};
+
 struct rule_facts { /* all zeros is empty */
-	uint64_t version, activation; /* of the bundle; set by the evaluator */
+	struct policy_facts policy; /* set by the evaluator */
 	char *texts[RULE_FACT_COUNT]; /* NULL if the fact does not hold */
 	VEC(struct rule_use) uses;
-	VEC(char *) failed_packages; /* sorted */
+	VEC(char *) failed_packages[SCOPE_LEVELS]; /* each sorted */
 	VEC(struct rule_warning) warnings;
 	unsigned n_omitted_warnings;
 	double headroom; /* the highest; 0 if there is none */
@@ -43,6 +50,13 @@ struct rule_limits { /* the strictest limits that match a target; all zeros is n
 	uint32_t at_least, at_most;
 	bool has_at_most, no_scale_in, no_scale_out;
 };
+
+/* Returns the facts about the policy of a target or a circuit. `policy` may be NULL. */
+struct policy_facts policy_facts_get(const struct policy *policy, enum row_object kind);
+
+/* Returns a hash that identifies a definition within its layer, in this process. An index would not
+ * do, because each namespace has a rule_set of its own. */
+uint64_t rule_use_id(enum rule_kind kind, const struct rule_origin *origin);
 
 /* Replaces the facts with those of a target's or circuit's tick. */
 void rule_facts_set(struct rule_facts *facts, const struct tick_result *result);

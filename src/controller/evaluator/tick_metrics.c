@@ -197,7 +197,7 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 
 void
 tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const char *region,
-    uint64_t tick, uint64_t version, int64_t spent_ns)
+    uint64_t tick, int64_t spent_ns)
 {
 	struct gauge_region *it = map_get(&gauges->regions, str_from_c(region));
 
@@ -207,13 +207,12 @@ tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const cha
 		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
 	}
 	it->last_tick[kind] = tick;
-	UNUSED(version);
 	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
 	    (double)spent_ns / (double)NS_PER_S);
 }
 
 void
-tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct value rows)
+tick_metrics_bundles(struct tick_metrics *gauges, struct arena *arena, struct value rows)
 {
 	metric_clear(gauges->metrics, METRIC_BUNDLE_VERSION);
 	metric_clear(gauges->metrics, METRIC_ROLLOUT_ATTENTION);

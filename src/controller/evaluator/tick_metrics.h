@@ -17,9 +17,9 @@ void tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t t
 /* Exports a circuit's result for tick number `tick`, which must not be 0. */
 void tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
     const struct tick_result *result);
-/* Exports a region's active bundle version and its CPU time in the tick. */
+/* Exports a region's CPU time in the tick. */
 void tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const char *region,
-    uint64_t tick, uint64_t version, int64_t spent_ns);
+    uint64_t tick, int64_t spent_ns);
 /* Keeps the series of an object that the tick skipped. */
 void tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct str key,
     uint64_t tick);
@@ -28,6 +28,6 @@ void tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct
 void tick_metrics_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick);
 /* Removes all series. Call when the leadership changes. */
 void tick_metrics_clear(struct tick_metrics *gauges);
-/* Exports the rollouts that need attention, given all rows of the active table. Uses `arena`
- * for temporary values. */
-void tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct value rows);
+/* Exports the active versions, and the rollouts that need attention, given all rows of the active
+ * table. Uses `arena` for temporary values. */
+void tick_metrics_bundles(struct tick_metrics *gauges, struct arena *arena, struct value rows);

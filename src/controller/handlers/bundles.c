@@ -1,78 +1,157 @@
 /* Admin commands for stored bundle versions and bundle sources. The bundle
  * service handles push and activate. */
 #include "controller/handlers/internal.h"
+#include "controller/rpc/rbac.h"
 
 #define BUNDLE_SHOW_ARGS(FIELD) FIELD(version, U64, OPTIONAL, "bundle version")
 RPC_ARGS(bundle_show_args, BUNDLE_SHOW_ARGS)
 
 static struct value
-with_active(struct request *request, struct value row, struct value list)
+mark_active(struct arena *arena, struct value row, const struct row_active *active)
 {
-	struct row_version version;
-	struct row_active active;
-
-	row_version_read(row, &version);
-	for (uint32_t i = 0; i < list.len; i++) {
-		row_active_read(list.items[i], &active);
-		if (str_eq(active.region, version.region) && active.version == version.version)
-			return value_merge(request->arena, row,
-			    OBJECT(request->arena, { "active", value_bool(true) },
-				{ "activation", wire_u64(request->arena, active.activation) }));
-	}
-	return row;
+	return value_merge(arena, row,
+	    OBJECT(arena, { "active", value_bool(true) },
+		{ "activation", wire_u64(arena, active->activation) }));
 }
 
-/* Lists the versions and marks the active ones. */
+/* Returns the active version of a layer as the caller may see it. Without a role for its whole
+ * scope, that is only the number, because a note can name other namespaces. */
+static struct value
+outer_version(struct request *request, struct state_view *view, const struct row_active *active)
+{
+	struct arena *arena = request->arena;
+	struct row_version version;
+
+	if (state_access_role(request->access, active->region, STR("")) != STATE_NO_ROLE &&
+	    state_get_version(view, SCOPE_OF(*active), active->version, arena, &version, NULL) ==
+		OK)
+		return mark_active(arena, version.raw, active);
+	return OBJECT(arena, { "region", value_string(active->region) },
+	    { "version", wire_u64(arena, active->version) }, { "active", value_bool(true) });
+}
+
+/* Returns true if the bundle of `layer` applies to objects that the request selects and the caller
+ * may see, but its versions are not among those that are listed. */
+static bool
+is_outer_layer(const struct request *request, struct scope layer)
+{
+	struct scope selected = SCOPE_OF(request->routing);
+	bool is_listed = selected.region.len == 0 || scope_eq(layer, selected);
+
+	if (scope_level(layer) == LEVEL_NAMESPACE || !rbac_overlaps_scope(request->access, layer))
+		return false;
+	if (is_listed)
+		return state_access_role(request->access, layer.region, STR("")) == STATE_NO_ROLE;
+	return scope_contains(layer, selected);
+}
+
+struct version_list {
+	VEC(struct value) rows;
+};
+
+static enum err
+add_outer_layers(struct request *request, struct state_view *view, struct version_list *list,
+    struct diag *diag)
+{
+	const struct state_list_query without_namespaces = { .limit = 0 };
+	struct value rows;
+	enum err e;
+
+	state_view_restrict(view, NULL);
+	e = state_list(view, STATE_TABLE_ACTIVE, &without_namespaces, request->arena, &rows, diag);
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_active active;
+
+		row_active_read(rows.items[i], &active);
+		if (active.version != 0 && is_outer_layer(request, SCOPE_OF(active)))
+			avec_push(request->arena, &list->rows,
+			    outer_version(request, view, &active));
+	}
+	state_view_restrict(view, request->access);
+	return e;
+}
+
+/* Adds a page of versions, which is sorted by scope, and marks the active ones. */
+static void
+add_versions(struct request *request, struct state_view *view, struct value page,
+    struct version_list *list)
+{
+	struct scope scope = { STR(""), STR("") };
+	struct row_active active = { .version = 0 };
+
+	for (uint32_t i = 0; i < page.len; i++) {
+		struct value row = page.items[i];
+		struct row_version version;
+
+		row_version_read(row, &version);
+		if (!scope_eq(scope, SCOPE_OF(version))) {
+			struct value found = VALUE_UNDEF;
+
+			scope = SCOPE_OF(version);
+			IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""),
+			    request->arena, &found, NULL));
+			row_active_read(found, &active);
+		}
+		if (active.version == version.version)
+			row = mark_active(request->arena, row, &active);
+		avec_push(request->arena, &list->rows, row);
+	}
+}
+
+/* Lists the versions of a scope and of its namespaces. The first page begins with the active
+ * versions of the outer scopes. */
 static void
 run_bundle_list(struct request *request)
 {
-	struct state_list_query all = { .limit = 0 };
 	struct state_view *view = request_view(request);
-	struct value list, active = VALUE_UNDEF, *rows;
+	struct version_list list = { 0 };
 	struct diag diag = { 0 };
+	struct value page;
 
 	if (view == NULL)
 		return;
-	if (state_list(view, STATE_TABLE_ACTIVE, &all, request->arena, &active, &diag) != OK) {
-		state_view_close(view);
+	if (is_first_page(request) && add_outer_layers(request, view, &list, &diag) != OK) {
 		request_fail_diag(request, &diag);
-		return;
-	}
-	if (read_page(request, STATE_TABLE_VERSION, view, &list)) {
-		rows = arena_array(request->arena, list.len, sizeof(*rows));
-		for (uint32_t i = 0; i < list.len; i++)
-			rows[i] = with_active(request, list.items[i], active);
-		request_done(request, value_array(rows, list.len), 0);
+	} else if (read_page(request, STATE_TABLE_VERSION, view, &page)) {
+		add_versions(request, view, page, &list);
+		request_done(request, value_array(list.rows.items, list.rows.n), 0);
 	}
 	state_view_close(view);
 }
 
-/* Shows the requested version, or the active one. */
+/* Shows the requested version of exactly this scope, or its active one. */
 static void
 run_bundle_show(struct request *request)
 {
-	struct diag diag = { 0 };
+	struct scope scope = SCOPE_OF(request->routing);
+	uint64_t number = get_bundle_show_args(request).version;
+	struct row_version version = { .raw = VALUE_UNDEF };
 	struct value result = VALUE_UNDEF;
+	struct diag diag = { 0 };
 	struct state_view *view;
-	struct str region = request->routing.region;
-	uint64_t version = get_bundle_show_args(request).version;
 	enum err e;
 
-	if (request_require(region, "region", &diag) != OK) {
+	if (request_require(scope.region, "region", &diag) != OK ||
+	    state_scope_check(scope, &diag) != OK) {
 		request_fail_diag(request, &diag);
-		return;
-	}
-	if (version != 0) {
-		show_row(request, STATE_TABLE_VERSION,
-		    str_from_c(arena_printf(request->arena, STR_FMT "/%llu", STR_ARG(region),
-			(unsigned long long)version)),
-		    NULL);
 		return;
 	}
 	view = request_view(request);
 	if (view == NULL)
 		return;
-	e = state_active(view, region, request->arena, &result, &diag);
+	if (number != 0) {
+		e = state_get_version(view, scope, number, request->arena, &version, &diag);
+		result = version.raw;
+	} else {
+		e = state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""), request->arena,
+		    &result, &diag);
+		if (e == ERR_NOTFOUND)
+			e = err_set(&diag, e,
+			    "no bundle is active in %s; to see those of other scopes, run "
+			    "regent bundle list %s",
+			    scope_describe(request->arena, scope),
+			    scope_flags(request->arena, scope));
+	}
 	state_view_close(view);
 	respond_with(request, e, result, &diag);
 }
@@ -122,8 +201,8 @@ run_source_delete(struct request *request)
 }
 
 const struct rpc_command bundle_commands[] = {
-	{ "bundle list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_bundle_list, list_args_specs },
-	{ "bundle show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_bundle_show,
+	{ "bundle list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_bundle_list, list_args_specs },
+	{ "bundle show", ROW_VIEWER, SCOPE_NAMESPACE, ROUTE_READ, run_bundle_show,
 	    bundle_show_args_specs },
 	{ "bundle rollback", ROW_OPERATOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_bundle_rollback,
 	    NULL },
@@ -132,7 +211,7 @@ const struct rpc_command bundle_commands[] = {
 	    create_args_specs },
 	{ "bundle source delete", ROW_AUTHOR, SCOPE_NAMESPACE, ROUTE_LEADER, run_source_delete,
 	    NULL },
-	{ "bundle source list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_source_list,
+	{ "bundle source list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_source_list,
 	    list_args_specs },
 	{ NULL },
 };

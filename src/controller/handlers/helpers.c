@@ -17,12 +17,19 @@ respond_with(struct request *request, enum err e, struct value result, const str
 }
 
 bool
+is_first_page(const struct request *request)
+{
+	return request->routing.cursor.len == 0 && get_list_args(request).after.len == 0;
+}
+
+bool
 read_page(struct request *request, enum state_table table, struct state_view *view,
     struct value *ret)
 {
 	struct state_list_query query = {
 		.region = request->routing.region,
 		.space = request->routing.namespace,
+		.with_namespaces = true,
 		.after = get_list_args(request).after,
 		.cursor = request->routing.cursor,
 		.limit = request_limit(request,

@@ -69,6 +69,9 @@ typedef struct value row_view_fn(struct request *request, struct value row);
 void respond_with(struct request *request, enum err e, struct value result,
     const struct diag *diag);
 
+/* Returns true if a list request continues no earlier one. */
+bool is_first_page(const struct request *request);
+
 /* Reads the requested page of a table and sets request->cursor. On error, fails
  * the request and returns false. */
 bool read_page(struct request *request, enum state_table table, struct state_view *view,

@@ -120,7 +120,7 @@ overrides_value(struct request *request, struct value rows)
 	return value_array(items, n);
 }
 
-/* Lists the active bundles. A user with a role in only a namespace gets the
+/* Lists the active bundles. Of an outer scope in which the user has no role, it gives only the
  * version, because notes and rollout findings can name other namespaces. */
 static enum err
 list_active(struct request *request, struct state_view *view, struct value *ret, struct diag *diag)
@@ -139,9 +139,9 @@ list_active(struct request *request, struct state_view *view, struct value *ret,
 		struct row_object_ref ref;
 
 		row_object_ref_read(rows.items[i], &ref);
-		if (state_access_can_read(request->access, ref.region))
+		if (state_access_role(request->access, ref.region, ref.namespace) != STATE_NO_ROLE)
 			avec_push(request->arena, &visible, ref.raw);
-		else if (state_access_any_role(request->access, ref.region) != STATE_NO_ROLE)
+		else if (rbac_overlaps_scope(request->access, SCOPE_OF(ref)))
 			avec_push(request->arena, &visible,
 			    wire_select_fields(request->arena, ref.raw, fields, ARRAY_LEN(fields)));
 	}

@@ -136,7 +136,7 @@ static void
 write_id(const struct problem *problem, struct buf *id)
 {
 	char digest[SHA256_HEX_SIZE];
-	const struct str parts[] = { problem->key.len != 0 ? problem->key : problem->region,
+	const struct str parts[] = { problem->key.len != 0 ? problem->key : get_scope(problem),
 		problem->agent, instance_id(problem->instance, digest) };
 
 	buf_clear(id);

@@ -32,6 +32,15 @@ object_problem_add(const struct object_check *s, struct problem problem)
 	problem_add(s->scan, &problem);
 }
 
+/* Returns the command that rolls back the object's layer of a level. */
+static inline const char *
+rollback_command(const struct object_check *s, enum scope_level level)
+{
+	struct scope scope = scope_outer(scope_parse(str_from_c(s->object->key)), level);
+
+	return arena_printf(s->arena, "regent bundle rollback %s", scope_flags(s->arena, scope));
+}
+
 /* Returns the delay for a problem that is expected for `grace_s` after the target's spec
  * was written. Unlike a fixed delay, it does not start again on a new leader. */
 static inline unsigned

@@ -45,22 +45,31 @@ check_error_rate(const struct object_check *s, struct problem problem)
 	object_problem_add(s, problem);
 }
 
+static const char *
+policy_remedy(const struct object_check *s)
+{
+	const struct policy_facts *policy = &s->facts->rules.policy;
+
+	if (s->facts->failure == TICK_UNDEFINED)
+		return "Give the target a goal for a metric that it has, or extend the policy.";
+	if (s->facts->failure == TICK_BAD_SPEC)
+		return "Correct the settings in the spec.";
+	if (!policy->has_entry_point)
+		return "Correct the spec, or the rules that apply to it.";
+	return arena_printf(s->arena, "Correct the policy, or return to the last one with %s.",
+	    rollback_command(s, policy->entry_level));
+}
+
 static void
 add_policy_problem(const struct object_check *s, unsigned delay_s, unsigned hold_s)
 {
-	enum tick_failure failure = s->facts->failure;
-
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_POLICY_FAILING,
 		.delay_s = delay_s,
 		.hold_s = hold_s,
 		.summary = arena_printf(s->arena, "The policy has no result for %s", s->name),
 		.cause = s->facts->texts[FACT_POLICY_ERROR],
-		.remedy = failure == TICK_UNDEFINED ?
-		    "Give the target a goal for a metric that it has, or extend the policy." :
-		    failure == TICK_BAD_SPEC ?
-		    "Correct the settings in the spec." :
-		    "Correct the policy, or return to the last one with regent bundle rollback." });
+		.remedy = policy_remedy(s) });
 }
 
 /* Targets */

@@ -21,9 +21,7 @@ add_limit(struct health_scan *scan, const struct limit_event *event)
 	    &(struct problem){ .type = limit_problem_type(event->id),
 		.region = region,
 		.scope = event->scope,
-		.instance = str_from_c(whole ?
-			limit->name :
-			arena_printf(arena, STR_FMT "/%s", STR_ARG(space), limit->name)),
+		.instance = str_from_c(limit->name),
 		.summary = arena_printf(arena, "%s " STR_FMT " exceeds its quota of %s",
 		    whole ? "Region" :
 			    arena_printf(arena, "Namespace " STR_FMT " of region", STR_ARG(space)),
@@ -67,6 +65,15 @@ add_row_quota(void *data, struct str region, const char *label, uint64_t quota)
 		.command = "regent help limits" });
 }
 
+/* Adds a problem that the users of `scope` and of its outer scopes see. */
+static void
+add_in_scope(struct health_scan *scan, struct scope scope, struct problem problem)
+{
+	problem.region = scope.region;
+	problem.scope = str_from_c(scope_text(scan->arena, scope));
+	problem_add(scan, &problem);
+}
+
 /* Returns "the bundle" or "document PATH". */
 static const char *
 describe_content(struct arena *arena, const struct row_document *row)
@@ -82,53 +89,53 @@ check_held_change(struct health_scan *scan, struct value value)
 	struct row_document row;
 	struct held_change held;
 	unsigned long long version;
+	const char *flags;
 
 	row_document_read(value, &row);
 	held_change_read(row.held, &held);
 	version = held.version;
-	problem_add(scan,
-	    &(struct problem){ .type = PROBLEM_CHANGE_HELD,
-		.region = row.region,
+	flags = scope_flags(arena, SCOPE_OF(row));
+	add_in_scope(scan, SCOPE_OF(row),
+	    (struct problem){ .type = PROBLEM_CHANGE_HELD,
 		.instance = row.path,
 		.since_s = held.time / NS_PER_S,
-		.summary = arena_printf(arena, "Version %llu of %s in region " STR_FMT " is held",
-		    version, describe_content(arena, &row), STR_ARG(row.region)),
+		.summary = arena_printf(arena, "Version %llu of %s in %s is held", version,
+		    describe_content(arena, &row), scope_describe(arena, SCOPE_OF(row))),
 		.cause = arena_strndup(arena, held.reason.p, held.reason.len),
 		.remedy = "Publish a corrected version, or approve this one if it is intended.",
 		.command = row.path.len == 0 ?
+		    arena_printf(arena, "regent bundle activate %s --version %llu --approve TEXT",
+			flags, version) :
 		    arena_printf(arena,
-			"regent bundle activate --region '" STR_FMT
-			"' --version %llu --approve TEXT",
-			STR_ARG(row.region), version) :
-		    arena_printf(arena,
-			"regent data approve " STR_FMT " --region '" STR_FMT
-			"' --version %llu --note TEXT",
-			STR_ARG(row.path), STR_ARG(row.region), version) });
+			"regent data approve " STR_FMT " %s --version %llu --note TEXT",
+			STR_ARG(row.path), flags, version) });
 }
 
 static void
 check_source(struct health_scan *scan, struct value value)
 {
+	struct arena *arena = scan->arena;
 	struct row_document row;
 	char *cause;
 
 	row_document_read(value, &row);
 	if (!row.error.known)
 		return;
-	cause = arena_printf(scan->arena, STR_FMT ": " STR_FMT, STR_ARG(row.source.url),
+	cause = arena_printf(arena, STR_FMT ": " STR_FMT, STR_ARG(row.source.url),
 	    STR_ARG(row.error.text));
 	IGNORE_RESULT(redact_urls(cause));
-	problem_add(scan,
-	    &(struct problem){ .type = PROBLEM_SOURCE_FAILING,
-		.region = row.region,
+	add_in_scope(scan, SCOPE_OF(row),
+	    (struct problem){ .type = PROBLEM_SOURCE_FAILING,
 		.instance = row.path,
-		.summary = arena_printf(scan->arena, "Cannot fetch source of %s in region " STR_FMT,
-		    describe_content(scan->arena, &row), STR_ARG(row.region)),
+		.summary = arena_printf(arena, "Cannot fetch source of %s in %s",
+		    describe_content(arena, &row), scope_describe(arena, SCOPE_OF(row))),
 		.cause = cause,
 		.remedy =
 		    "Fix the server, its content or the URL. For credentials, a private CA or a "
 		    "proxy, see regent help company-networks. The last good version stays active.",
-		.command = row.path.len == 0 ? "regent bundle source list" : "regent data list" });
+		.command = arena_printf(arena, "regent %s list %s",
+		    row.path.len == 0 ? "bundle source" : "data",
+		    scope_flags(arena, SCOPE_OF(row))) });
 }
 
 static void
@@ -205,14 +212,10 @@ check_rollout(struct health_scan *scan, struct value row)
 		describe_running_rollout(arena, &active, &problem);
 	else
 		return;
-	problem.region = active.region;
-	problem.scope = str_from_c(scope_text(arena, SCOPE_OF(active)));
-	problem.instance = str_from_c(active.namespace.len == 0 ?
-		arena_printf(arena, "%llu", version) :
-		arena_printf(arena, STR_FMT "/%llu", STR_ARG(active.namespace), version));
+	problem.instance = str_from_c(arena_printf(arena, "%llu", version));
 	problem.command = arena_printf(arena, "regent rollout status %s",
 	    scope_flags(arena, SCOPE_OF(active)));
-	problem_add(scan, &problem);
+	add_in_scope(scan, SCOPE_OF(active), problem);
 }
 
 static void

@@ -29,6 +29,20 @@ check_warnings(const struct object_check *s)
 	}
 }
 
+/* Returns the commands that roll back the layers in which a package fails. */
+static const char *
+describe_rollbacks(const struct object_check *s)
+{
+	const char *text = "";
+
+	for (int level = 0; level < SCOPE_LEVELS; level++)
+		if (s->facts->rules.failed_packages[level].n != 0)
+			text = arena_printf(s->arena, "%s%s%s", text,
+			    text[0] == '\0' ? "" : " and ",
+			    rollback_command(s, (enum scope_level)level));
+	return text;
+}
+
 static void
 check_failures(const struct object_check *s)
 {
@@ -45,9 +59,9 @@ check_failures(const struct object_check *s)
 		.hold_s = s->tick_s,
 		.summary = arena_printf(s->arena, "A package of rules fails for %s", s->name),
 		.cause = arena_printf(s->arena, "%s. While a package fails, %s.", failures, effect),
-		.remedy =
-		    "Correct the rule or the data that it reads, or return to the last policy "
-		    "with regent bundle rollback." });
+		.remedy = arena_printf(s->arena,
+		    "Correct the rule or the data that it reads, or return to the last policy with %s.",
+		    describe_rollbacks(s)) });
 }
 
 static void

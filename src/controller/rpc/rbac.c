@@ -350,6 +350,15 @@ rbac_may_create_region(const struct request *request, struct str region)
 	return access == NULL;
 }
 
+bool
+rbac_overlaps_scope(const struct state_access *access, struct scope scope)
+{
+	if (scope_level(scope) == LEVEL_NAMESPACE)
+		return state_access_role(access, scope.region, scope.namespace) != STATE_NO_ROLE;
+	return state_access_any_role(access,
+		   scope_level(scope) == LEVEL_GLOBAL ? STR("") : scope.region) != STATE_NO_ROLE;
+}
+
 /* References in a spec */
 
 static bool

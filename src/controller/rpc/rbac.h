@@ -57,6 +57,10 @@ MUST_CHECK enum err rbac_authorize(struct request *request, struct diag *diag);
  * namespace of all regions. Such a team could otherwise use up the cluster's regions. */
 bool rbac_may_create_region(const struct request *request, struct str region);
 
+/* Returns true if a role covers any part of `scope`. Its bundle can then affect the user's objects,
+ * so the user may know its version. `access` may be NULL. Thread-safe. */
+bool rbac_overlaps_scope(const struct state_access *access, struct scope scope);
+
 /* Returns true if only a role in one namespace, or a custom resource, allows the request. */
 bool rbac_is_namespaced(const struct request *request);
 

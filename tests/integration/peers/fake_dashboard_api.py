@@ -107,6 +107,7 @@ def annotations():
         {
             "time": clock("02:34"),
             "kind": "bundle",
+            "scope": "eu",
             "region": "eu",
             "user": "ci",
             "note": "scale checkout on errors too",
@@ -401,6 +402,7 @@ class FakeDashboardApi:
                 "decision": {
                     "time": at * 10**9,
                     "version": 14,
+                    "layers": [{"scope": "eu", "version": 14}],
                     "trace": ["policy open (139 calls)", "quorum 4 of 6 agents agree"],
                     "reason": "4 agents report failures",
                 }
@@ -422,6 +424,7 @@ class FakeDashboardApi:
                 "proposed": step[1],
                 "desired": step[2],
                 "version": 14,
+                "layers": [{"scope": "eu", "version": 14}],
                 "reason": "p99 latency 1180 ms is above 800 ms",
                 "trace": [f"raw {step[1]}", *guard_lines, f"final {step[2]}"],
                 **stored_input,
@@ -568,7 +571,7 @@ class FakeDashboardApi:
         elif path == "events":
             self.events(handler)
         elif path.startswith("bundles/"):
-            self.send(handler, FILES[int(path.split("/")[2])])
+            self.send(handler, FILES[int(path.split("/")[-1])])
         elif first == "rules":
             self.send(handler, {"version": 14, "evaluated": 0, "rules": []})
         elif first == "history":

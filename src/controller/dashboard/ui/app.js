@@ -36,7 +36,8 @@ function render(into, text) {
 const view = { path: null, key: null, draw: null, data: null, stale: false, error: null, loading: 0, paintedMs: 0 };
 let navigationId = 0;
 
-/* Parses the URL fragment: #/KEY@TIME, #/graph/REGION/NAMESPACE, #/policies/REGION/VERSION/OTHER, #/cluster, #/agents or #/.
+/* Parses the URL fragment: #/KEY@TIME, #/graph/REGION/NAMESPACE, #/policies/REGION[/namespace/NAME]/VERSION/OTHER,
+ * #/cluster, #/agents or #/.
  *
  * Its names appear in commands that users copy into a shell, and links are untrusted. A fragment with any character that
  * a name cannot contain therefore shows the overview. */
@@ -45,6 +46,7 @@ function parseRoute(hash) {
 	try { fragment = decodeURIComponent(fragment); } catch { /* Use it undecoded. */ }
 	if (/[^\w.:@/*-]/.test(fragment)) fragment = '';
 	const [path, t] = fragment.split('@'), p = path.split('/');
+	if (p[0] === 'policies' && p[2] === 'namespace' && p[3]) p.splice(1, 3, `${p[1]}/${p[3]}`);
 	if (p[0] === 'policies') return { path, tab: 1, draw: viewPolicies, load: () => loadPolicies(...p.slice(1)) };
 	if (p[0] === 'cluster') return { path, tab: 2, draw: viewCluster, load: () => request('cluster') };
 	if (p[0] === 'agents' && p.length < 4) return { path, tab: 3, draw: viewAgents, load: loadAgents };
@@ -214,7 +216,8 @@ document.oninput = e => {
 	}, 120);
 };
 document.onchange = e => {
-	if (e.target.dataset.compare) location.hash = `#/policies/${e.target.dataset.compare}/${e.target.value}`;
+	if (e.target.dataset.compare) location.hash = `${e.target.dataset.compare}/${e.target.value}`;
+	if (e.target.id === 'namespace') location.hash = policiesLink(e.target.value);
 };
 
 /* Moves one shared cursor across all charts on the page. */

@@ -137,10 +137,10 @@ ${series.truncated && 'Some earlier data is not shown, because it took too long 
 ${renderExplanation(id, t, row, data)}`;
 }
 
-/* Draws the annotations of the object and its region, in two rows so that labels do not overlap. */
-function renderAnnotations({ x, width, from, y }, key, region) {
+/* Draws the annotations of the object and its three scopes, in two rows so that labels do not overlap. */
+function renderAnnotations({ x, width, from, y }, key) {
 	const ends = [-99, -99];
-	return visibleAnnotations(from).filter(m => (m.key ? m.key === key : m.region === region)).map(m => {
+	return visibleAnnotations(from).filter(m => (m.key ? m.key === key : m.scope === '*' || key.startsWith(m.scope + '/'))).map(m => {
 		const p = x(m.time), w = annotationLabel(m).length * 6.6, left = Math.max(0, Math.min(p - 5, width - w)), row = ends[0] < left ? 0 : 1;
 		const fits = ends[row] < left;
 		if (fits) ends[row] = left + w;
@@ -156,7 +156,7 @@ function renderTimeline(lanes, key, id, t) {
 		if (Math.abs(x(h) - flag) > 60 && x(h) < width - 26) ticks.push(html`<line class="grid" x1="${px(x(h))}" x2="${px(x(h))}" y1="58" y2="${y}"/>
 <text class="time-tick anchor-middle" x="${px(x(h))}" y="54">${every >= 86400 ? formatDate(h).slice(5) : formatClock(h, every < 60)}</text>`);
 	return html`<svg class="timeline" width="${width}" height="${y}" data-left="${left}" data-plot="${plot}" role="img"
-aria-label="Timeline of ${key}; the arrow keys select a decision">${ticks}${lanes.out}${renderAnnotations(lanes, key, id.region)}
+aria-label="Timeline of ${key}; the arrow keys select a decision">${ticks}${lanes.out}${renderAnnotations(lanes, key)}
 <line class="selected-time" x1="${px(x(t))}" x2="${px(x(t))}" y1="58" y2="${y}"/><rect class="time-label" x="${px(flag - 32)}" y="40" width="64" height="19" rx="3"/>
 <text class="anchor-middle time-label-text" x="${px(flag)}" y="53.500">${formatClock(t, 1)}</text></svg>`;
 }
@@ -177,9 +177,9 @@ const EFFECT_CLASSES = { decided: 'policy', overruled: 'warn', failed: 'critical
 
 /* Lists the rules that match the object, and the packages that fail for it. */
 const renderRuleResults = results => results && html`<div class="rules"><h2>Rules that match</h2><table class="table">
-${results.matches.map(m => html`<tr><td><code>${m.kind} ${m.value}</code><td>${m.reason} <span class="dim">${m.file}:${m.line}</span>
+${results.matches.map(m => html`<tr><td><code>${m.kind} ${m.value}</code><td>${m.reason} <span class="dim">${ruleOrigin(m)}</span>
 <td class="${EFFECT_CLASSES[m.effect]}">${m.effect !== 'satisfied' && m.effect}${m.overruled_by && ' by ' + m.overruled_by}`)}
-${results.failures.map(f => html`<tr><td><code>${f.package}</code><td>${f.error} <span class="dim">${f.file}:${f.line}</span>
+${results.failures.map(f => html`<tr><td><code>${f.package}</code><td>${f.error} <span class="dim">${ruleOrigin(f)}</span>
 <td class="critical">failed, so its rules do not apply`)}</table>${results.omitted > 0 && html`<p class="dim">and ${results.omitted} more</p>`}</div>`;
 
 /* Returns the lead sentence of a target's explanation, its reason, and the details. */
@@ -215,17 +215,21 @@ function renderExplanation(id, t, row, data) {
 	const rules = Object.values((Array.isArray(shown.explanation) ? null : shown.explanation) ?? explanation.explanation ?? {}).join('\n');
 	return html`<section class="explanation"><p class="lead"><b>${lead}${reason ? ':' : '.'}</b> ${sentence(reason)}</p>
 <div>${details}${renderRuleResults((at ? explanation : shown).rule_results)}${rules && html`<details><summary>Conditions of the rules</summary><pre>${rules}</pre></details>`}
-<p class="dim small">${explanation.error?.message ?? renderDecision(id, data, decision)}</p>
+<p class="dim small">${explanation.error?.message ?? renderDecision(data, decision)}</p>
 ${renderJson('Rule values of that decision', explanation.rules)}</div>
 <div><h2>Policy input${shown.input?.window?.seconds && `, over ${shown.input.window.seconds} s`}</h2>${renderInput(shown, explanation, data)}</div></section>`;
 }
 
-/* Names the stored decision and its policy. Its reason is one click away. */
-function renderDecision(id, { key, at }, { time: ns, before, desired, circuit, version, status }) {
+/* Links the version of a bundle, if the user may read it. */
+const layerLink = ({ scope, version }) => hasRole(scope, 'viewer') ?
+	html`<a href="${policiesLink(scope, version)}">version ${version} of ${scope}</a>` : `version ${version} of ${scope}`;
+
+/* Names the stored decision and its bundles. Its reason is one click away. */
+function renderDecision({ key, at }, { time: ns, before, desired, circuit, layers, status }) {
 	const after = desired ?? circuit?.state, isChange = before != null && after != null && before !== after;
 	return ns && html`${at ? 'Recorded' : 'Last'} ${isChange ? 'change' : 'decision'}: <a href="#/${key}@${formatIso(Math.ceil(ns / 1e9))}">${
-		isChange && `${labelOf(String(before))} → ${labelOf(String(after))} `}at ${formatClock(ns / 1e9, 1)}</a>, by ${version ?
-		html`<a href="#/policies/${id.region}/${version}">version ${version} of the policy</a>` : 'the built-in policy'}${status?.candidate_divergence && '; ' + status.candidate_divergence}.`;
+		isChange && `${labelOf(String(before))} → ${labelOf(String(after))} `}at ${formatClock(ns / 1e9, 1)}</a>, by ${layers?.length ?
+		layers.map((layer, i) => html`${i > 0 && ', '}${layerLink(layer)}`) : 'the built-in policy'}${status?.candidate_divergence && '; ' + status.candidate_divergence}.`;
 }
 
 const renderJson = (title, value) => value && html`<details><summary>${title}</summary><pre>${JSON.stringify(value, null, 2)}</pre></details>`;

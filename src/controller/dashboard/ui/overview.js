@@ -32,7 +32,7 @@ function renderAxis() {
 }
 
 function renderAlert(alert, i) {
-	const to = alert.key?.endsWith('/*') ? '#/' : alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region :
+	const to = alert.key?.endsWith('/*') ? '#/' : alert.key ? '#/' + alert.key : alert.region ? policiesLink(alert.scope ?? alert.region) :
 		alert.agent || /^agent/.test(alert.type) ? '#/agents' : alert.status === 'missing' ? '#/cluster' : '';
 	const title = alert.summary + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
 	return html`<li data-n="${i}" class="${i === selected && 'selected'}">

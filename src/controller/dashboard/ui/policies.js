@@ -1,6 +1,7 @@
-/* Policies page: the objects that each rule affects, a region's bundle versions, and a line diff between two of them. */
+/* Policies page: the layers of a scope, the objects that each rule affects, the scope's bundle versions, and a line diff between two of them. */
 
 const DIFF_MAX = 4e6; /* Limit on the line pairs that are compared. */
+const FEW_NAMESPACES = 10; /* More are offered in a menu, and not as buttons or rows. */
 
 const splitLines = text => text ? text.replace(/\n$/, '').split('\n') : [];
 
@@ -24,24 +25,27 @@ function diff(a, b) {
 	return out.filter((_, n) => out.slice(Math.max(0, n - 3), n + 4).some(l => l[0] !== ' '));
 }
 
+const encodeScope = scope => scope.split('/').map(encodeURIComponent).join('/');
+
 const fileCache = new Map; /* Versions are immutable, so their files are cached. */
-function loadFiles(region, version) {
-	const path = `bundles/${encodeURIComponent(region)}/${version}`;
+function loadFiles(scope, version) {
+	const path = `bundles/${encodeScope(scope)}/${version}`;
 	if (!fileCache.has(path)) fileCache.set(path, request(path).catch(e => { fileCache.delete(path); throw e; }));
 	return fileCache.get(path);
 }
 
-async function loadPolicies(region, version, other) {
-	const all = await request('bundles'), names = Object.keys(all).sort(), name = region ?? names[0], r = all[name];
-	if (!r?.versions.length) return { names, region: name };
+async function loadPolicies(selected, version, other) {
+	const all = await request('bundles'), names = Object.keys(all).sort(), scope = selected ?? names[0], r = all[scope];
+	const loadUsage = () => request(`rules/${encodeScope(scope ?? '')}`).catch(error => ({ error }));
+	if (!r?.versions.length) return { names, scope, usage: await loadUsage() };
 	const numbered = n => r.versions.find(v => v.version === +n), before = v => r.versions.find(x => x.version < v.version);
 	const active = numbered(r.active), candidate = r.rollout?.phase !== 'done' && !r.rollout?.aborted && r.rollout?.version;
 	const shown = numbered(version) ?? numbered(candidate) ?? active ?? r.versions[0];
 	const base = numbered(other) ?? (shown === active || !active ? before(shown) : active) ?? shown;
 	const pair = [base, shown].sort((a, b) => a.version - b.version);
-	const files = await Promise.all(pair.map(v => loadFiles(name, v.version))).catch(e => e);
-	const usage = files instanceof Error ? {} : await request(`rules/${encodeURIComponent(name)}`).catch(error => ({ error }));
-	return { names, region: name, r, active, shown, base, two: pair, files, usage };
+	const files = await Promise.all(pair.map(v => loadFiles(scope, v.version))).catch(e => e);
+	const usage = files instanceof Error ? {} : await loadUsage();
+	return { names, scope, r, active, shown, base, two: pair, files, usage };
 }
 
 /* Links the objects that a rule affects. Only agents see the requests that `exempt` judges. */
@@ -51,33 +55,74 @@ function renderAffected({ kind, count, objects }) {
 		key.split('/')[1]}/${parseKey(key).name}${effect !== 'satisfied' && ` (${effect})`}</a>`)}${count > objects.length && ` and ${count - objects.length} more`}`;
 }
 
-function renderUsage({ version, evaluated, rules = [], error }) {
-	if (error) return html`<p class="rules dim">The rules cannot be listed: ${error.message}.</p>`;
-	return rules.length > 0 && html`<section class="rules"><h2>Rules of version ${version}, evaluated for ${pluralize(evaluated, 'object')}</h2>
-<table class="table"><tr><th>Rule<th>Reason<th>Affects now${rules.map(rule => html`<tr><td><code>${rule.kind}</code>
-<td>${rule.reason ?? 'a computed reason'} <span class="dim">${rule.file}:${rule.line}</span><td>${renderAffected(rule)}`)}</table></section>`;
+function describeLayer({ replaces, error, restricted, rules_omitted }) {
+	if (error) return html`<span class="critical">Its rules do not apply: ${error}</span>`;
+	return html`${replaces && html`<span class="warn">Replaces ${replaces.map((name, i) => html`${i > 0 && ', '}<code>${name}</code>`)} of *.</span>`}
+<span class="dim">${restricted && 'Only the rules that affect your objects are shown.'} ${rules_omitted && 'Not all of its rules are shown.'}</span>`;
 }
 
-function viewPolicies({ names, region, r, active, shown, base, two: pair, files, usage }) {
-	if (!r) return html`<section class="head"><h1>The built-in policy decides${region && ' in ' + region}</h1>
-<p>No policy of your own has been pushed. Your rules add floors, ceilings and warnings to the built-in behavior.</p>
-<div class="commands">${commandButton('regent policy default')}${commandButton(`regent bundle push DIR --region ${region ?? 'REGION'}`)}</div></section>`;
+/* Lists the active bundles that apply in the scope, outermost first. */
+function renderLayers(selected, layers) {
+	const isNamespace = layer => layer.scope.includes('/'), namespaces = layers.filter(isNamespace).length;
+	const listed = namespaces > FEW_NAMESPACES ? layers.filter(layer => !isNamespace(layer)) : layers;
+	return html`<section class="layers"><h2>Layers <span class="dim">an outer limit overrules an inner one</span></h2>
+<table class="table"><tr><th>Scope<th>Version<th>Affects now<th>${listed.map(layer => html`<tr><td>${layer.restricted || layer.scope === selected ?
+		html`<b>${layer.scope}</b>` : html`<a href="${policiesLink(layer.scope)}">${layer.scope}</a>`}
+<td>${layer.version}<td>${layer.affected} of ${pluralize(layer.evaluated, 'object')}<td>${describeLayer(layer)}`)}</table>
+${listed !== layers && html`<p class="dim">${namespaces} namespaces have bundles. Select one above to see its rules.</p>`}</section>`;
+}
+
+function renderUsage(selected, { layers = [], rules = [], error }) {
+	if (error) return html`<p class="rules dim">The rules cannot be listed: ${error.message}.</p>`;
+	return html`${layers.length > 0 && renderLayers(selected, layers)}${rules.length > 0 && html`<section class="rules"><h2>Rules</h2>
+<table class="table"><tr><th>Rule<th>Reason<th>Affects now${rules.map(rule => html`<tr><td><code>${rule.kind}</code>
+<td>${rule.reason ?? 'a computed reason'} <span class="dim">${ruleOrigin(rule)}</span><td>${renderAffected(rule)}`)}</table></section>`}`;
+}
+
+/* Offers the scopes that have versions. */
+function renderScopes(names, selected) {
+	const namespaces = names.filter(name => name.includes('/')), hasMenu = namespaces.length > FEW_NAMESPACES;
+	const button = name => html`<button data-href="${policiesLink(name)}" aria-pressed="${name === selected}">${name}</button>`;
+	return html`<div class="toolbar">${names.some(name => name !== selected) && names.filter(name => !hasMenu || !name.includes('/')).map(button)}
+${hasMenu && html`<select id="namespace" aria-label="Namespace"><option disabled ${!namespaces.includes(selected) && 'selected'}>namespace …${
+		namespaces.map(name => html`<option ${name === selected && 'selected'}>${name}`)}</select>`}</div>`;
+}
+
+/* Renders a scope that has no versions, or none that the user may read. Other layers may still apply in it. */
+function viewWithoutVersions({ names, scope, usage }) {
+	const hasLayers = usage.layers?.length > 0, isHidden = usage.layers?.some(layer => layer.scope === scope);
+	const title = isHidden ? `You have no role for all of ${scope}` : hasLayers ? `${scope ?? 'Your scope'} has no bundle` : `The built-in policy decides${scope ? ' in ' + scope : ''}`;
+	return html`<section class="head"><h1>${title}</h1>${!isHidden && html`
+<p>No policy of your own has been pushed. Your rules add floors, ceilings and warnings to ${hasLayers ? 'those of the other layers' : 'the built-in behavior'}.</p>
+<div class="commands">${commandButton('regent policy default')}${commandButton(`regent bundle push DIR ${scopeFlags(scope ?? ownScope())}`)}</div>`}</section>
+${renderScopes(names, scope)}${hasLayers && renderUsage(scope, usage)}`;
+}
+
+/* Returns the scope for a first push: a team's namespace, or a placeholder. */
+function ownScope() {
+	const granted = Object.keys(user.roles ?? {});
+	return granted.length > 0 && granted.every(scope => scope.includes('/')) ? granted[0].replace('*', 'REGION') : 'REGION';
+}
+
+function viewPolicies(data) {
+	const { names, scope, r, active, shown, base, two: pair, files, usage } = data;
+	if (!r) return viewWithoutVersions(data);
 	const rest = r.versions.filter(v => v !== shown), [a, b] = pair;
-	return html`<section class="head"><h1>${active ? `Version ${active.version}` : 'No version'} is active in ${region}</h1>
-<p>${active && `Since ${formatTime(r.since)}${active.note ? `: “${active.note}”` : ''}, by ${active.user}.`}</p>${viewRollout(region, r.rollout)}
-<div class="commands">${active && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback --region ${region}`)}${canOperate(region) && actionButton('rollback', region)}
+	return html`<section class="head"><h1>${active ? `Version ${active.version}` : 'No version'} is active in ${scope}</h1>
+<p>${active && `Since ${formatTime(r.since)}${active.note ? `: “${active.note}”` : ''}, by ${active.user}.`}</p>${viewRollout(scope, r.rollout)}
+<div class="commands">${active && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback ${scopeFlags(scope)}`)}${canOperate(scope) && actionButton('rollback', scope)}
 <span class="dim">returns to what applied before</span>`}</div></section>
-<div class="toolbar">${names.length > 1 && names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
-${renderUsage(usage)}<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
-<button data-href="#/policies/${region}/${v.version}" aria-pressed="${v === shown}"><b>${v.version}</b>
+${renderScopes(names, scope)}
+${renderUsage(scope, usage)}<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
+<button data-href="${policiesLink(scope, v.version)}" aria-pressed="${v === shown}"><b>${v.version}</b>
 <span>${v.note || html`<span class="dim">no note</span>`}</span>${rolloutTag(r.rollout, v.version) || html`
 <span class="tag observed">${v === active && html`${icon('ok')}active`}</span>`}
 <small>${formatTime(v.time)} by ${v.user}</small></button></li>`)}</ol>
 <div><div class="toolbar spread"><h2>${a === b ? `Version ${b.version}` : `From version ${a.version} to ${b.version}`}</h2>
 ${rest.length > 0 && html`<label class="dim">compare ${shown.version} with
-<select data-compare="${region}/${shown.version}">${rest.map(v => html`<option ${v === base && 'selected'}>${v.version}`)}</select></label>`}
-${shown !== active && commandButton(`regent bundle activate --region ${region} --version ${shown.version}`)}</div>
-${files instanceof Error ? html`<p class="dim">${files.message}.</p>` : renderDiff(...files)}</div></div>${viewAnalysis(region, r, shown)}`;
+<select data-compare="${policiesLink(scope, shown.version)}">${rest.map(v => html`<option ${v === base && 'selected'}>${v.version}`)}</select></label>`}
+${shown !== active && commandButton(`regent bundle activate ${scopeFlags(scope)} --version ${shown.version}`)}</div>
+${files instanceof Error ? html`<p class="dim">${files.message}.</p>` : renderDiff(...files)}</div></div>${viewAnalysis(scope, r, shown)}`;
 }
 
 /* Renders the diff between two versions, or the files of a single one. */

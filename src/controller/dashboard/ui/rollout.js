@@ -44,7 +44,7 @@ function describeNextStep({ step, rules, comparison }) {
 }
 
 /* Renders the rollout's status for the page header. The buttons carry the version, so they cannot act on a newer rollout. */
-function viewRollout(region, rollout) {
+function viewRollout(scope, rollout) {
 	if (!rollout) return null;
 	const { version, approved_by, rules } = rollout, restored = Object.entries(rollout.restored ?? {});
 	const canary = rules?.canary_objects ?? (rules?.canary_labels ? [JSON.stringify(rules.canary_labels)] : rollout.canary ?? []);
@@ -53,8 +53,8 @@ function viewRollout(region, rollout) {
 	return html`<p><b>Version ${version}</b> ${withArrows(describeRollout(rollout))}</p>${renderSteps(rollout)}
 ${approved_by && html`<p>Approved by ${approved_by}: ${rollout.approval}</p>`}${canary.length > 0 && html`<p>Canary objects: ${shorten(canary)}</p>`}
 ${restored.length > 0 && html`<p>Restored ${shorten(restored.map(([key, n]) => `${key} to ${pluralize(n, 'replica')}`))}.</p>`}
-${rollout.phase !== 'done' && !rollout.aborted && html`<div class="commands">${names.map(name => canOperate(region, '', actions[name].role) ?
-		actionButton(name, region, version) : commandButton(`regent rollout ${name} --region ${region} --version ${version}${name === 'abort' ? '' : ' --note TEXT'}`))}</div>`}`;
+${rollout.phase !== 'done' && !rollout.aborted && html`<div class="commands">${names.map(name => canOperate(scope, actions[name].role) ?
+		actionButton(name, scope, version) : commandButton(`regent rollout ${name} ${scopeFlags(scope)} --version ${version}${name === 'abort' ? '' : ' --note TEXT'}`))}</div>`}`;
 }
 
 function rolloutTag(rollout, version) {
@@ -120,9 +120,9 @@ ${periods.length > 1 && [renderPeriods(periods, baseline), comparisonChart(perio
 }
 
 /* Renders the results of all rollout steps, newest first. */
-function viewAnalysis(region, { rollout, active }, shown) {
+function viewAnalysis(scope, { rollout, active }, shown) {
 	if (rollout?.version !== shown.version) return null;
 	const previous = rollout.baseline || active, baseline = previous ? `version ${previous}` : 'the built-in policy';
 	return html`${listSteps(rollout).reverse().map(step => renderStepResult(step, rollout.version, baseline, rollout.reason))}
-<div class="commands analysis">${commandButton(`regent rollout status --region ${region}`)}</div>`;
+<div class="commands analysis">${commandButton(`regent rollout status ${scopeFlags(scope)}`)}</div>`;
 }

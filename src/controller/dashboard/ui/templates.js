@@ -59,6 +59,10 @@ const formatUtilization = ({ share }) => `${Math.round(share * 100)}%`;
 const ICONS = new Set([...document.querySelectorAll('symbol')].map(s => s.id));
 const iconId = (name, cls, id = name.replace(' ', '')) => ICONS.has(id) ? id : cls === 'policy' ? 'info' : 'stuck';
 const icon = (name, cls = '') => html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${iconId(name, cls)}"/></svg>`;
+/* A scope is *, REGION or REGION/NAMESPACE. A link marks the namespace, because its name could pass for a version. */
+const policiesLink = (scope, ...versions) => ['#/policies', scope.replace('/', '/namespace/'), ...versions].join('/');
+const scopeFlags = scope => `--region ${scope === '*' ? "'*'" : scope.replace('/', ' --namespace ')}`;
+const ruleOrigin = ({ scope, file, line }) => `${scope ? scope + ': ' : ''}${file}:${line}`;
 const commandButton = c => html`<button class="command" data-copy="${c}" title="Copy"><code>${c}</code>${icon('copy')}</button>`;
 const renderAdvice = (cause, remedy, command) => html`<span class="dim">${sentence(cause)}</span>
 ${remedy && html`<div class="remedy">${remedy}</div>`}${command && html`<div>${commandButton(command)}</div>`}`;

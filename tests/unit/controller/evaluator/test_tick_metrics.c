@@ -255,20 +255,35 @@ TEST(region_series_last_while_it_has_objects)
 {
 	const struct env *w = *state;
 
-	tick_metrics_region(w->gauges, ROW_TARGET, "eu", 1, 7, NS_PER_S / 2);
+	tick_metrics_region(w->gauges, ROW_TARGET, "eu", 1, NS_PER_S / 2);
 	tick_metrics_sweep(w->gauges, ROW_TARGET, 1);
-	tick_metrics_region(w->gauges, ROW_CIRCUIT, "eu", 2, 8, NS_PER_S);
+	tick_metrics_region(w->gauges, ROW_CIRCUIT, "eu", 2, NS_PER_S);
 	tick_metrics_sweep(w->gauges, ROW_CIRCUIT, 2);
-	assert_true(gauge_value(w, METRIC_BUNDLE_VERSION, "eu", NULL) == 8);
 	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 0.5);
-	tick_metrics_region(w->gauges, ROW_TARGET, "eu", 3, 8, NS_PER_S);
+	tick_metrics_region(w->gauges, ROW_TARGET, "eu", 3, NS_PER_S);
 	tick_metrics_sweep(w->gauges, ROW_TARGET, 3);
 	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
 	tick_metrics_sweep(w->gauges, ROW_TARGET, 4);
-	assert_true(has_series(w, METRIC_BUNDLE_VERSION, "eu"));
+	assert_true(has_series(w, METRIC_EVAL_TIME, "eu"));
 	tick_metrics_sweep(w->gauges, ROW_CIRCUIT, 5);
-	assert_false(has_series(w, METRIC_BUNDLE_VERSION, "eu"));
 	assert_false(has_series(w, METRIC_EVAL_TIME, "eu"));
+}
+
+TEST(each_scope_has_its_own_bundle_version)
+{
+	struct str text = STR("[{\"region\":\"eu\",\"version\":5},"
+			      "{\"region\":\"eu\",\"namespace\":\"shop\",\"version\":2}]");
+	struct arena *arena = arena_new();
+	struct env *w = *state;
+	struct value rows;
+
+	assert_int_equal(value_from_json(arena, text, NULL, &rows, NULL), OK);
+	tick_metrics_bundles(w->gauges, arena, rows);
+	assert_true(gauge_value(w, METRIC_BUNDLE_VERSION, "eu", NULL) == 5);
+	assert_true(gauge_value(w, METRIC_BUNDLE_VERSION, "eu/shop", NULL) == 2);
+	tick_metrics_bundles(w->gauges, arena, value_array(rows.items, 1));
+	assert_false(has_series(w, METRIC_BUNDLE_VERSION, "eu/shop"));
+	arena_free(arena);
 }
 
 TEST(rollout_needs_attention_until_it_is_aborted)
@@ -290,7 +305,7 @@ TEST(rollout_needs_attention_until_it_is_aborted)
 		struct value rows;
 
 		assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &rows, NULL), OK);
-		tick_metrics_rollouts(w->gauges, arena, rows);
+		tick_metrics_bundles(w->gauges, arena, rows);
 		if (reason == NULL)
 			assert_false(has_series(w, METRIC_ROLLOUT_ATTENTION, "eu"));
 		else

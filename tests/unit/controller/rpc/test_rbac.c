@@ -165,6 +165,24 @@ TEST(the_error_names_the_role)
 	    "bundle push requires the role author in region eu; ann is operator there");
 }
 
+TEST(the_error_names_the_namespace_that_a_team_has_omitted)
+{
+	struct fixture *f = *state;
+	const struct rpc_command *c = find_command("bundle show");
+
+	does(f, STATE_GRANT_ROLE,
+	    json(f,
+		"{\"principal\":\"ann\",\"region\":\"eu\","
+		"\"namespace\":\"shop\",\"role\":\"viewer\"}"));
+	check(f, c, "ann", "{\"region\":\"eu\",\"namespace\":\"shop\"}", true);
+	check(f, c, "ann", "{\"region\":\"eu\"}", false);
+	assert_non_null(strstr(f->diag.text, "add --namespace shop"));
+	check(f, c, "ann", "{\"region\":\"*\"}", false);
+	assert_non_null(strstr(f->diag.text, "use --region eu --namespace shop"));
+	check(f, c, "ann", "{\"region\":\"us\"}", false);
+	assert_null(strstr(f->diag.text, "--namespace"));
+}
+
 TEST(revoke_removes_all_roles_of_a_principal)
 {
 	struct fixture *f = *state;
