@@ -48,6 +48,7 @@ system_tests = \
 	tests/system/test_ip_versions.py \
 	tests/system/test_layers_admission.py \
 	tests/system/test_layers_cli.py \
+	tests/system/test_layers_storage.py \
 	tests/system/test_lease.py \
 	tests/system/test_malformed_input.py \
 	tests/system/test_member_mtls.py \

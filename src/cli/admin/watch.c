@@ -16,8 +16,7 @@ struct watch_options {
 /* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-	    "Select this region; * is the default for regions without their " \
-	    "own bundle", NULL }
+	    "Show only this region, with its namespaces and the changes of *", NULL }
 /* clang-format on */
 
 static const struct watch_options defaults = { .since = UINT64_MAX };
