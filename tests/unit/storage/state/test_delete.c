@@ -3,7 +3,7 @@
 
 TEST_FIXTURE(setup, teardown);
 
-TEST(deleting_all_bundles_falls_back_to_default)
+TEST(deleting_all_bundles_leaves_other_scopes_alone)
 {
 	struct fixture *f = *state;
 
