@@ -45,6 +45,7 @@ system_tests = \
 	tests/system/test_https_auth.py \
 	tests/system/test_intents.py \
 	tests/system/test_layers.py \
+	tests/system/test_layers_dry_run.py \
 	tests/system/test_ip_versions.py \
 	tests/system/test_layers_admission.py \
 	tests/system/test_layers_cli.py \

@@ -83,12 +83,10 @@ class Region:
     def put(self, *args, user=None, **edits):
         return self.run("target", "put", self.key, "-", *args, stdin=self.spec | edits, user=user)
 
-    def push(self, *args, region=None, team=None, **packages):
+    def push(self, *args, region=None, **packages):
         shutil.rmtree(self.folder, ignore_errors=True)
         for name, rules in packages.items():
             write(self.folder, f"{name}.rego", f"package rules.{name}\n\n{rules}\n")
-        if team is not None:
-            write(f"{self.folder}/teams/shop", "own.rego", f"package teams.shop\n\n{team}\n")
         return self.run("bundle", "push", self.folder, "--region", region or self.name, *args)
 
     def document(self, path, value, *args):
@@ -182,13 +180,13 @@ def words(result):
 
 def test_push_lists_the_rules_that_it_removes_even_if_it_is_held(region):
     ok(region.push(limit=CEILING % 14, floor=FLOOR % 6, freeze=FREEZE))
-    result = region.push(floor="\n" + FLOOR % 2, team="at_most[input.region] := 3")
+    result = region.push(floor="\n" + FLOOR % 2, own="at_most[input.region] := 3")
     held(result, "12 -> 3")
     kept, removed = words(result).split("This version removes these rules:")
-    assert "at_most (computed) teams/shop/own.rego:3 1 of 1" in kept
+    assert "at_most (computed) own.rego:3 1 of 1" in kept
     assert removed.endswith("MATCHES NOW at_most the limit limit.rego:3 1 of 1")
-    result = ok(region.push("--create-region", region="vacant", team=FLOOR % 2))
-    assert "no objects in namespace shop" in result.out
+    result = ok(region.push("--namespace", "vacant", own=FLOOR % 2))
+    assert "no objects in namespace vacant" in result.out
 
 
 def test_document_shows_the_rules_whose_matches_change(region):
@@ -210,14 +208,15 @@ def test_error_of_a_built_in_function_is_held_if_it_ends_a_limit(region):
     floor = 'at_least["by day"] := 4 ' + by_zone
     ok(region.document("connections", 200))
     ok(region.push(db=database, day=floor % "UTC"))
-    held(region.document("connections", "200"), 'end at_most "the limit": db.rego:3: div:')
+    held(region.document("connections", "200"), 'end at_most "the limit"', "db.rego:3: div:")
     held(region.put(parameters={"pool": "10"}), "db.rego:3: div:")
     for steps in (), ("--canary", "1h"):
         held(region.push(*steps, db=database, day=floor % "Europe/Berln"), "day.rego:3", "Berln")
     ok(region.document("connections", "200", "--approve", "intended"))
     region.add_circuit()
     result = ok(region.push(db="\n" + database, new='trip contains "x" ' + by_zone % "Berln"))
-    assert "circuit/pay: new.rego:3: time.clock" in result.err and "db.rego" not in result.err
+    assert f"circuit/pay: {region.name}: new.rego:3: time.clock" in result.err
+    assert "db.rego" not in result.err
     ok(region.put(parameters={}))
     assert "db.rego:4: div:" in ok(region.put()).err
 
@@ -253,13 +252,12 @@ def test_ceiling_that_shrinks_too_far_is_held_even_without_metrics(region):
 
 
 def test_package_that_newly_fails_is_held(region):
-    ok(region.run("target", "put", f"{region.name}/a/deployment/other", "-", stdin=SPEC))
-    result = region.push("--dry-run", team=CONFLICTING)
+    result = region.push("--dry-run", own=CONFLICTING)
     assert result.code == REFUSED and "own.rego:" in result.err, result
     assert "\\u0000" not in result.err
-    ok(region.push("--approve", "known", team=CONFLICTING))
-    ok(region.push(team=CONFLICTING, floor=FLOOR % 6))
-    held(region.push(team=CONFLICTING, second=CONFLICTING), f"{region.key}: evaluation breaks")
+    ok(region.push("--approve", "known", own=CONFLICTING))
+    ok(region.push(own=CONFLICTING, floor=FLOOR % 6))
+    held(region.push(own=CONFLICTING, second=CONFLICTING), f"{region.key}: evaluation breaks")
 
 
 def test_spec_that_contradicts_the_region_needs_its_author(region):
@@ -267,7 +265,8 @@ def test_spec_that_contradicts_the_region_needs_its_author(region):
         files = {"targets": {region.key: SPEC | edits}}
         return region.run("apply", "-f", "-", "--dry-run", stdin=files)
 
-    ok(region.push(limit=CEILING % 14, floor=FLOOR % 10, team=CEILING % 12))
+    ok(region.push(limit=CEILING % 14, floor=FLOOR % 10))
+    ok(region.push("--namespace", "shop", own=CEILING % 12))
     later = {"from": "2090-05-01 08:00", "to": "2090-05-01 09:00"}
     for text, edits in {
         "min 20": {"min": 20},
@@ -279,7 +278,7 @@ def test_spec_that_contradicts_the_region_needs_its_author(region):
         "scheduled max 9": {"settings": {"schedule": [later | {"max": 9}]}},
     }.items():
         held(region.put("--approve", "mine", user="team", **edits), text, ".rego:3")
-    held(apply(min=20), "the limit (limit.rego:3)")
+    held(apply(min=20), f"the limit ({region.name}: limit.rego:3)")
     assert apply(min=3).code == FAILED
     assert region.run("target", "show", region.key, "--json").json()["spec"]["min"] == 2
     ok(region.put(user="team", min=14))  # The team's own ceiling does not bind its specs.
@@ -324,7 +323,8 @@ def test_override_above_the_ceiling_needs_a_role_for_the_region(region):
         return region.run("target", "override", region.key, *args, user=user)
 
     ok(region.run("auth", "role", "grant", "oncall", "operator", "--region", region.name))
-    ok(region.push(limit=CEILING % 14, floor=FLOOR % 10, team=CEILING % 12))
+    ok(region.push(limit=CEILING % 14, floor=FLOOR % 10))
+    ok(region.push("--namespace", "shop", own=CEILING % 12))
     ok(override("team", "--replicas", "2"))
     ok(override("team", "--replicas", "14"))
     denied = override("team", "--replicas", "15", "--approve", "mine")
@@ -340,13 +340,13 @@ def test_dry_run_rollout_log_and_replay_agree(region, decision_log):
 
     region.run_load()
     steps = ("--replay", "0", "--shadow", "3s", "--canary", "1h")
-    ok(region.push(*steps, team=CONFLICTING))
+    ok(region.push(*steps, own=CONFLICTING))
     wait_until(lambda: '"stopped"' in rollout(), 60, "the failed package stops the rollout")
     assert "own.rego:" in rollout()
-    pushed = ok(region.push(*steps, "--json", limit=CEILING % 20, team=FLOOR % 30)).json()
+    pushed = ok(region.push(*steps, "--json", limit=CEILING % 20, own=FLOOR % 30)).json()
     assert pushed["dry_run"]["differences"][0]["candidate"] == "20"
     wait_until(
-        lambda: '"the limit" (limit.rego:3) allows at most 20'
+        lambda: f'"the limit" ({region.name}: limit.rego:3) allows at most 20'
         in region.run("decisions", "--target", region.key).out,
         90,
         rollout,

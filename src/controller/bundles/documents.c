@@ -202,8 +202,11 @@ run_dry_run(struct submission *submission, const struct catalog_document *change
 
 	if (e != OK)
 		return e;
-	if (readers.warning != NULL && !d->deletion && d->request != NULL)
-		request_add_note(d->request, "%s", readers.warning);
+	if (!d->deletion && d->request != NULL) {
+		typo_check_namespace(d->request, change->scope);
+		if (readers.warning != NULL)
+			request_add_note(d->request, "%s", readers.warning);
+	}
 	submission->dry_run = dry_run(&options, submission->arena);
 	submission->unchanged = submission->dry_run.may_pass_later && d->undecided != NULL &&
 	    strcmp(d->undecided, submission->sha256) == 0;

@@ -29,9 +29,11 @@ enum {
 	STRESSED_MAX = 32,
 	REQUEST_RULES_MAX = 1000,
 	STRESSED_FUEL = STRESS_FUEL, /* With many rules, the sample ends after these steps. */
-	/* The pass with inner layers: the steps of each inner scope, plus OBJECT_FUEL for each of its
-	 * objects, and the CPU time of all together. */
-	INNER_FUEL = POLICY_FUEL,
+	/* The pass with inner layers. An inner scope gets INNER_FUEL, OBJECT_FUEL for each object,
+	 * and INNER_STRESS_FUEL for each stress test. All scopes share the CPU time. */
+	INNER_FUEL = POLICY_FUEL / 2,
+	INNER_STRESS_FUEL = STRESS_FUEL / 10,
+	INNER_EVALUATION_FUEL = POLICY_FUEL / 10,
 	INNER_CPU_S = 2,
 	PEAKS_MAX = 16, /* The targets that shrank most are tracked. */
 	PEAK_S = 600, /* Changes within this time count as one. */
@@ -55,6 +57,7 @@ struct finding {
 	const char
 	    *inner_effect; /* what only the rules of inner scopes make of the change, or NULL */
 	bool is_stressed, has_tried_inner;
+	bool hit_limit; /* An evaluation has run out of steps or memory. */
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };
 
@@ -68,6 +71,7 @@ struct comparison {
 	struct value peaks;
 	size_t n, evaluated, unstressed, n_circuits;
 	uint64_t fuel; /* spent */
+	uint64_t stress_fuel; /* the limit for each object; 0 = STRESS_FUEL */
 	bool out_of_fuel;
 	struct row_rollout_rules rules; /* the defaults */
 };
@@ -145,6 +149,15 @@ has_new_outer_failure(enum scope_level own, const struct rule_comparison *object
 	return false;
 }
 
+static bool
+has_hit_limit(const struct rule_results *results)
+{
+	for (size_t i = 0; i < results->failures.n; i++)
+		if (results->failures.items[i].error == ERR_LIMIT)
+			return true;
+	return false;
+}
+
 /* Counts the matches of the object's rules, and looks for new errors in them. */
 static void
 compare_rules(struct comparison *run, struct finding *f, struct rule_side before,
@@ -159,6 +172,9 @@ compare_rules(struct comparison *run, struct finding *f, struct rule_side before
 	struct rule_error error;
 	char *text;
 
+	for (int side = 0; side < SIDES; side++)
+		f->hit_limit |= has_hit_limit(&object.sides[side].results) ||
+		    f->difference.failures[side] == TICK_OUT_OF_FUEL;
 	if (f->object->counts != NULL) {
 		rule_counts_add(f->object->counts, &object);
 		run->breaks_outer_rule |= has_new_outer_failure(own, &object);
@@ -442,7 +458,8 @@ compare_under_stress(struct comparison *run, struct finding *f)
 		.active = f->object->versions[BEFORE],
 		.candidate_spec = wire_get(f->object->rows[AFTER], "spec"),
 		.candidate = f->object->versions[AFTER],
-		.only_outages = true };
+		.only_outages = true,
+		.fuel = run->stress_fuel };
 	struct stress_result result;
 
 	if (run->options->spec != NULL && value_eq(subject.row, f->object->rows[AFTER]))
@@ -702,7 +719,8 @@ compare_all_layers(struct comparison *run, const struct finding *f,
 
 	compare_live(run, &full);
 	/* To clear a finding, the object must also pass the tests that follow the live input. */
-	if (f->verdict > ROW_VERDICT_PASSED && full.verdict != ROW_VERDICT_FAILED) {
+	if (f->verdict > ROW_VERDICT_PASSED && full.verdict != ROW_VERDICT_FAILED &&
+	    !full.hit_limit) {
 		if (f->is_stressed || (*n_stressed)++ < STRESSED_MAX)
 			compare_under_stress(run, &full);
 		else if (may_shrink_with_metrics(&full))
@@ -741,6 +759,12 @@ try_inner_layers(struct comparison *run, struct dry_run_policies *policies, stru
 		if (find_load_error(run, inner->versions[i][BEFORE].policy) != NULL)
 			return;
 		full = compare_all_layers(run, f, inner->versions[i], n_stressed);
+		inner->allowed_fuel += OBJECT_FUEL + (full.is_stressed ? INNER_STRESS_FUEL : 0);
+		/* This pass has a lower limit than a tick, so the result says nothing. */
+		if (full.hit_limit) {
+			inner->is_too_costly = true;
+			return;
+		}
 		if (i == 0 || full.verdict > worst.verdict)
 			worst = full;
 	}
@@ -763,7 +787,9 @@ dry_run_compare_inner(struct comparison *run, struct dry_run_policies *policies)
 	size_t n_stressed = 0;
 
 	pass.n_circuits = 0;
+	pass.stress_fuel = 2 * INNER_STRESS_FUEL;
 	pass.errors.is_incomplete = true;
+	run->tick->fuel = INNER_EVALUATION_FUEL;
 	run->tick->fuel_used = &pass.fuel;
 	sandbox_limit_cpu(INNER_CPU_S); /* A compilation cannot be interrupted otherwise. */
 	/* The findings that hold the change get the time first. */
@@ -771,12 +797,12 @@ dry_run_compare_inner(struct comparison *run, struct dry_run_policies *policies)
 	for (size_t i = 0; i < run->evaluated && clock_process_ns() < deadline_ns; i++) {
 		struct inner_layers *inner = run->findings[i].object->inner;
 
-		if (inner == NULL || inner->fuel > INNER_FUEL + inner->n_tried * OBJECT_FUEL)
+		if (inner == NULL || inner->is_too_costly)
 			continue;
 		pass.fuel = pass.errors.fuel_used = 0;
 		try_inner_layers(&pass, policies, &run->findings[i], &n_stressed);
 		inner->fuel += pass.fuel + pass.errors.fuel_used;
-		inner->n_tried++;
+		inner->is_too_costly |= inner->fuel > INNER_FUEL + inner->allowed_fuel;
 	}
 	run->tick->fuel_used = NULL;
 	sandbox_limit_cpu(INNER_CPU_S); /* for the output */

@@ -14,7 +14,8 @@ struct inner_layers {
 	/* The remaining members start at zero, and belong to dry_run_findings.c. */
 	struct policy_active versions[SCOPE_LEVELS][SIDES];
 	bool is_compiled;
-	uint64_t fuel, n_tried;
+	uint64_t fuel, allowed_fuel; /* spent, and earned by the objects so far */
+	bool is_too_costly;
 };
 
 /* A target or circuit that the change affects. */

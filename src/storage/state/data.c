@@ -324,36 +324,3 @@ state_external(struct state_view *view, struct str region, struct arena *arena,
 		*ret_value = all;
 	return OK;
 }
-
-enum err
-state_external_after(struct state_view *view, struct str region, const struct data_change *change,
-    struct arena *arena, struct value *ret, struct diag *diag)
-{
-	struct value all = value_object_from(NULL, 0), shared = VALUE_NIL;
-	struct row_document fallback;
-	struct documents rows;
-	enum err e = external_rows(view, region, arena, &rows, diag);
-
-	for (uint32_t i = 0; e == OK && i < rows.n; i++) {
-		const struct row_document *d = &rows.items[i];
-
-		if (!str_eq(d->path, change->path))
-			e = external_add(view, d, arena, &all, diag);
-		else if (str_eq_c(change->scope.region, "*") && !str_eq_c(d->region, "*"))
-			e = ERR_NOTFOUND;
-	}
-	/* Deleting a region's own document uncovers the global one. */
-	if (e == OK && value_defined(change->value))
-		all = value_merge(arena, all, value_nest(arena, change->path, change->value));
-	else if (e == OK && !str_eq_c(change->scope.region, "*"))
-		e = data_public(view->txn,
-		    str_from_c(arena_printf(arena, "*:" STR_FMT, STR_ARG(change->path))), arena,
-		    &shared, diag);
-	row_document_read(shared, &fallback);
-	fallback.path = change->path;
-	if (e == OK && fallback.sha256.len != 0)
-		e = external_add(view, &fallback, arena, &all, diag);
-	if (e == OK)
-		*ret = all;
-	return e;
-}

@@ -71,15 +71,3 @@ MUST_CHECK enum err state_held_changes(struct state_view *view, struct arena *ar
  * delivered. Returns ERR_NOTFOUND if the path is unknown. */
 MUST_CHECK enum err state_data_history(struct state_view *view, struct scope scope, struct str path,
     struct arena *arena, struct value *ret, struct diag *diag);
-
-/* A put or deletion that has not been committed. */
-struct data_change {
-	struct scope scope;
-	struct str path;
-	struct value value; /* undefined for a deletion */
-};
-
-/* Builds the data.external object that `region` would have after the change. Returns
- * ERR_NOTFOUND, without a message, if the region's own document hides the change. */
-MUST_CHECK enum err state_external_after(struct state_view *view, struct str region,
-    const struct data_change *change, struct arena *arena, struct value *ret, struct diag *diag);

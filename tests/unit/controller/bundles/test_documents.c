@@ -1,6 +1,7 @@
 /* Tests the parsing, validation and commit of data documents. */
 #include "unit/controller/fixture.h"
 
+#include "controller/bundles/document_readers.h"
 #include "controller/bundles/validate.h"
 #include "controller/bundles/internal.h"
 
@@ -167,20 +168,55 @@ TEST(bundle_of_another_region_is_not_consulted)
 	expect_outcome(OK, NULL);
 }
 
-TEST(global_document_is_validated_in_every_region)
+TEST(test_of_an_inner_scope_does_not_block_a_document)
 {
 	push_bundle_with_test("us");
 	put_in("*", "most: five");
-	expect_outcome(ERR_REFUSED, "active in region us");
+	expect_outcome(OK, NULL);
 }
 
-TEST(regional_document_shadows_the_global_one)
+TEST(test_of_an_outer_scope_does_not_see_an_inner_document)
 {
-	push_bundle_with_test("us");
-	put_in("us", "most: 5");
+	push_bundle_with_test("*");
+	put_in("us", "most: five");
 	expect_outcome(OK, NULL);
 	put_in("*", "most: five");
-	expect_outcome(OK, NULL);
+	expect_outcome(ERR_REFUSED, "active in region *");
+}
+
+/* Readers */
+
+TEST(use_of_a_document_follows_from_the_keys_after_external)
+{
+	static const struct {
+		const char *text;
+		enum document_use use;
+	} cases[] = {
+		{ "x := data.external.limits.web", DOCUMENT_NAMED },
+		{ "x := data.external.limits.web.most", DOCUMENT_NAMED },
+		{ "x := data.external[\"limits\"][input.name]", DOCUMENT_NAMED },
+		{ "import data.external.limits as l", DOCUMENT_NAMED },
+		{ "x := object.get(data.external, [\"limits\", \"web\"], 0)", DOCUMENT_NAMED },
+		{ "x := data.external[input.name]", DOCUMENT_MAY_BE_READ },
+		{ "x := data[name].limits", DOCUMENT_MAY_BE_READ },
+		{ "x := f(data.external, \"other\")", DOCUMENT_MAY_BE_READ },
+		{ "x := data.external[\"\\u006cimits\"]", DOCUMENT_MAY_BE_READ },
+		{ "import data.external", DOCUMENT_MAY_BE_READ },
+		{ "x := data.external.limits.api", DOCUMENT_UNREAD },
+		{ "x := data.external.limit", DOCUMENT_UNREAD },
+		{ "x := object.get(data.external, \"other\", 0)", DOCUMENT_UNREAD },
+		{ "x := input.limits.web", DOCUMENT_UNREAD },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const struct rego_source source = { .text = str_from_c(cases[i].text) };
+		const struct bundle bundle = {
+			.sources = &source, .n_sources = 1, .n_policies = 1
+		};
+
+		if (document_use_in(&bundle, STR("limits/web")) != cases[i].use)
+			fail_msg("wrong use in: %s", cases[i].text);
+	}
 }
 
 /* document_submit() */
