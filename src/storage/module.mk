@@ -83,7 +83,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/args.h \
 	src/storage/state/audit_and_dedup.c \
 	src/storage/state/audit/retention.c \
-	src/storage/state/backup.c \
 	src/storage/state/blob.c \
 	src/storage/state/bundle.c \
 	src/storage/state/bundle_source.c \
@@ -109,10 +108,11 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/query.c \
 	src/storage/state/notify/receivers.c \
 	src/storage/state/notify/receivers.h \
+	src/storage/state/recovery/backup.c \
 	src/storage/state/recovery/recover.c \
+	src/storage/state/recovery/restore.c \
 	src/storage/state/region_quota.c \
 	src/storage/state/region_quota.h \
-	src/storage/state/restore.c \
 	src/storage/state/revocations.c \
 	src/storage/state/roles.c \
 	src/storage/state/rollout.c \
