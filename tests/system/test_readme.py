@@ -79,7 +79,7 @@ def test_every_command_of_the_tutorial_succeeds(tmp_path):
 def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
     critical, database = code_blocks("README.md", "rego")
     (target,) = code_blocks("README.md", "yaml")
-    (commands,) = code_blocks("README.md", "sh", "From a goal to a decision")
+    commands, _layers = code_blocks("README.md", "sh", "From a goal to a decision")
     write(str(tmp_path), "targets.yaml", target)
     write(str(tmp_path), "policy/critical.rego", critical)
     write(str(tmp_path), "policy/database.rego", database)
