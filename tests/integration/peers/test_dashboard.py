@@ -562,8 +562,8 @@ def test_team_rolls_back_its_namespace_among_many(backend, chromium):
     chromium.wait_for_text("Version 14 is active in eu", "h1")
     assert chromium.run("document.querySelector('[data-act]') === null")
     chromium.run(
-        "{ const menu = document.querySelector('#namespace'); menu.value = 'eu/shop'; "
-        "menu.dispatchEvent(new Event('change', { bubbles: true })); }"
+        "Object.assign(document.querySelector('#namespace'), { value: 'eu/shop' })"
+        ".dispatchEvent(new Event('change', { bubbles: true }))"
     )
     chromium.wait_for_text("regent bundle rollback --region eu --namespace shop")
     chromium.click("[data-act=rollback]")

@@ -692,7 +692,7 @@ TEST(unreadable_bundle_is_an_error)
 	assert_int_equal(m.response.n, 1);
 	assert_int_not_equal(m.response.code, OK);
 	IGNORE_RESULT(run_command("dashboard files", "{\"region\":\"eu\",\"version\":9}").len);
-	expect_outcome(ERR_NOTFOUND, "eu/9");
+	expect_outcome(ERR_NOTFOUND, "no bundle version 9");
 }
 
 TEST(agent_list_is_bounded_and_filtered)

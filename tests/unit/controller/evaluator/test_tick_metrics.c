@@ -264,9 +264,9 @@ TEST(region_series_last_while_it_has_objects)
 	tick_metrics_sweep(w->gauges, ROW_TARGET, 3);
 	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
 	tick_metrics_sweep(w->gauges, ROW_TARGET, 4);
-	assert_true(has_series(w, METRIC_EVAL_TIME, "eu"));
+	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 1.5);
 	tick_metrics_sweep(w->gauges, ROW_CIRCUIT, 5);
-	assert_false(has_series(w, METRIC_EVAL_TIME, "eu"));
+	assert_true(gauge_value(w, METRIC_EVAL_TIME, "eu", "scale") == 0);
 }
 
 TEST(each_scope_has_its_own_bundle_version)

@@ -570,7 +570,7 @@ add_match(struct tick_result *result, enum rule_kind kind, double value)
 
 	avec_push(m.f->arena, &result->rules.matches,
 	    ((struct rule_match){ .kind = kind,
-		.origin = { "rules.a", "a.rego", (unsigned)n + 1 },
+		.origin = { "rules.a", "a.rego", (unsigned)n + 1, LEVEL_REGION, "eu" },
 		.rule = n,
 		.reason = "why",
 		.value = value }));
@@ -584,7 +584,7 @@ TEST(ceiling_or_hold_is_a_problem_only_below_the_need)
 	assert_string_equal(after(60), "");
 	target.proposed = 7;
 	assert_string_equal(after(20), "target_at_max");
-	assert_true(report_has("at_most 4: why (a.rego:1)"));
+	assert_true(report_has("at_most 4: why (eu: a.rego:1)"));
 	match->value = 6; /* Something else delays the scale-out. */
 	assert_string_equal(after(60), "");
 	match->kind = RULE_NO_SCALE_OUT;
@@ -630,7 +630,7 @@ TEST(overruled_limit_is_a_warning_unless_the_order_is_intended)
 	assert_string_equal(after(10), "");
 	assert_string_equal(after(10), "rule_violated");
 	assert_true(report_has("the minimum") && report_has("\"degraded\""));
-	match->overruled_by = "why (a.rego:2)";
+	match->overruled_by = "why (eu: a.rego:2)";
 	add_match(&target, RULE_AT_LEAST, 4)->effect = RULE_DECIDED;
 	assert_string_equal(after(60), "rule_overruled");
 	target.spec.overridden = true;
@@ -649,13 +649,14 @@ TEST(lasting_hold_for_the_metric_of_a_rule_is_reported)
 
 TEST(failed_package_is_reported_with_its_line)
 {
-	struct rule_failure failure = { { "rules.a", "a.rego", 7 }, ERR_EVAL, "conflict" };
+	struct rule_failure failure = { { "rules.a", "a.rego", 7, LEVEL_GLOBAL, "*" }, ERR_EVAL, "conflict" };
 
 	for (int i = 0; i < 5; i++)
 		avec_push(m.f->arena, &target.rules.failures, failure);
 	avec_push(m.f->arena, &circuit.rules.failures, failure);
 	assert_string_equal(after(1), "policy_failing policy_failing");
-	assert_true(report_has("a.rego:7: conflict; and 2 more"));
+	assert_true(report_has("*: a.rego:7: conflict; and 2 more"));
+	assert_true(report_has("regent bundle rollback --region '*'."));
 	assert_true(report_has("limits do not apply") && report_has("neither trips"));
 }
 
