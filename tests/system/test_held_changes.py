@@ -258,7 +258,7 @@ def test_polled_bundle_with_harmful_settings_is_held(fleet, source, tmp_path):
     fleet.regent_json("bundle", "source", "set", source.url, "--region", "bundle")
     region.wait_held(1)
     assert fleet.regent_json("bundle", "show", "--region", "bundle")["version"] == 1
-    remedy = "bundle activate --region 'bundle' --version 2 --approve TEXT"
+    remedy = "bundle activate --region bundle --version 2 --approve TEXT"
     wait_until(lambda: remedy in fleet.regent("status").out, 30, "the status shows the hold")
     fleet.regent_json(*shlex.split(remedy))
     region.wait_held(0)

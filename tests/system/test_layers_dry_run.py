@@ -121,6 +121,8 @@ def test_team_sees_its_own_objects_and_the_rule_that_overrules_it(org):
     result = org.shop.push(CEILING % 3)
     held(result, f"{org.shop.key}: 12 -> 3")
     assert "search" not in result.out + result.err
+    ok(org.region.push(FLOOR % 4))
+    held(org.shop.push(CEILING % 3), f"{org.shop.key}: 12 -> 4")
 
 
 def test_error_of_an_outer_rule_does_not_quote_its_document(org):

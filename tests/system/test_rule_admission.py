@@ -141,15 +141,15 @@ def test_first_push_is_rolled_back_to_what_applied_before(fleet, region):
 
     def wait_agent_has(*packages):
         def loaded():
-            return tuple(agent.get("/v1/data/rules").get("result", ()))
+            return tuple(sorted(agent.get("/v1/data/rules").get("result", ())))
 
-        wait_until(lambda: loaded() == packages, 60, f"the agent has {packages}")
+        wait_until(lambda: loaded() == packages, 20, lambda: f"{loaded()} is {packages}")
 
     agent = fleet.agent("first", region.name)
     ok(region.push(region="*", shared=FLOOR % 3))
     assert ok(region.push(own=FLOOR % 6)).out.endswith(f"1 is active in region {region.name}.\n")
-    wait_agent_has("own")
-    assert roll_back(region.name).startswith("Version 1 of the default bundle (*) is active")
+    wait_agent_has("own", "shared")
+    assert roll_back(region.name).endswith("Those of other scopes still apply.")
     wait_agent_has("shared")
     assert roll_back("*").startswith("No bundle is active")
     wait_agent_has()

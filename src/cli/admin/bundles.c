@@ -135,7 +135,7 @@ run_and_report_active(const struct call *call, enum exit_code (*run)(const struc
 	}
 	if (active.known)
 		summary = OBJECT(call->arena, { "region", value_string(active.region) },
-		    { "namespace", wire_text(active.namespace) },
+		    { "namespace", row_text(active.namespace) },
 		    { "version", wire_u64(call->arena, active.version) });
 	if (result.tag == VALUE_OBJECT) {
 		show_value(&options->client,

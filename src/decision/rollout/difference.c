@@ -89,16 +89,32 @@ difference_has_traffic(struct value input)
 	return false;
 }
 
+/* Returns true if a ceiling sets the count, or would lower it further without an outer floor. */
+static bool
+is_set_by_ceiling(const struct pipeline_version_result *result)
+{
+	const struct rule_match *winner = rule_results_winner(&result->rules);
+
+	if (winner == NULL || winner->kind != RULE_AT_LEAST)
+		return winner != NULL && winner->kind == RULE_AT_MOST;
+	for (size_t i = 0; i < result->rules.matches.n; i++) {
+		const struct rule_match *match = &result->rules.matches.items[i];
+
+		if (match->kind == RULE_AT_MOST && match->value <= result->desired)
+			return true;
+	}
+	return false;
+}
+
 /* A ceiling does not wait for the guards, which may keep replicas for good reasons, such as a
  * missing metric. Its immediate effect counts if that is the larger loss. */
 static void
 compare_ceiling(struct difference *d, const struct pipeline_version_result *baseline,
     const struct pipeline_version_result *candidate, uint32_t size)
 {
-	const struct rule_match *winner = rule_results_winner(&candidate->rules);
 	uint32_t before = MIN(size, baseline->desired), after = candidate->desired;
 
-	if (winner == NULL || winner->kind != RULE_AT_MOST || after >= before ||
+	if (!is_set_by_ceiling(candidate) || after >= before ||
 	    (uint64_t)after * d->needed > (uint64_t)d->results[SIDE_CANDIDATE] * before)
 		return;
 	d->needed = d->results[SIDE_BASELINE] = before;
