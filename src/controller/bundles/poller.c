@@ -521,7 +521,7 @@ start_download(struct source *source, int64_t now_ns)
 	int64_t every = every_ns(source);
 	struct arena *arena = arena_new();
 	const struct user_url url = { USER_URL_SOURCE, row->url, source->scope.region,
-		row->regional };
+		row->regional, source->scope.namespace };
 	const char *headers[2] = { NULL };
 	struct http_call_options request = {
 		.headers = headers,

@@ -124,7 +124,7 @@ static const struct config_key controller_keys[] = {
 	    "Describe the servers of bundle and data sources. Each entry is URL [allow=REGION,...] "
 	    "[s3-key=FILE s3-region=NAME], where URL is a prefix that ends with a slash. Without "
 	    "allow, it is only for sources that an author in all regions "
-	    "has set." HTTP_SERVICE_HELP,
+	    "has set. A namespace needs allow=REGION/NAMESPACE." HTTP_SERVICE_HELP,
 	    CONFIG_RELOADABLE, .paths = http_service_paths),
 	KEY_WITH_EXAMPLE("notify-servers", TEXTS, notify_servers, 0, 0,
 	    "https://alerts.example/ ca=/etc/regent/company-ca.pem",

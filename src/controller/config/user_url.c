@@ -1,4 +1,4 @@
-/* Binds the operator's credentials to URL prefixes and regions. Sources and webhooks have separate
+/* Binds the operator's credentials to URL prefixes and scopes. Sources and webhooks have separate
  * lists, so that credentials for reading are never sent with a POST. */
 #include "controller/config/user_url.h"
 
@@ -26,6 +26,22 @@ get_rules(const struct controller_config *config, enum user_url_kind kind)
 		flags };
 }
 
+static bool
+is_name_or_star(struct str text)
+{
+	return str_eq_c(text, "*") || name_is_valid(NAME_ID, text);
+}
+
+/* Returns true for REGION or REGION/NAMESPACE, where either part may be "*". */
+static bool
+is_scope_pattern(struct str text)
+{
+	bool has_namespace = str_find(text, STR("/"), 0) >= 0;
+	struct str region = str_take_until(&text, "/");
+
+	return is_name_or_star(region) && (!has_namespace || is_name_or_star(text));
+}
+
 static enum err
 check_servers(struct rules rules, unsigned flags, struct diag *diag)
 {
@@ -37,11 +53,11 @@ check_servers(struct rules rules, unsigned flags, struct diag *diag)
 		if (http_service_check(key, entry, rules.flags | flags, diag) != OK)
 			return ERR_INVAL;
 		for (struct str rest = http_service_option(entry, "allow"); rest.len != 0;) {
-			struct str region = str_take_until(&rest, ",");
-
-			if (!str_eq_c(region, "*") && !name_is_valid(NAME_ID, region))
+			if (!is_scope_pattern(str_take_until(&rest, ",")))
 				return err_set(diag, ERR_INVAL,
-				    "%s: allow: expected REGION,... or *", key);
+				    "%s: allow: expected REGION,... or REGION/NAMESPACE,..., where "
+				    "either part may be *",
+				    key);
 		}
 	}
 	return OK;
@@ -55,19 +71,31 @@ user_url_check_servers(const struct controller_config *config, unsigned flags, s
 	return e == OK ? check_servers(get_rules(config, USER_URL_WEBHOOK), flags, diag) : e;
 }
 
+/* A pattern without a namespace does not cover the teams of its region. With the region's
+ * credentials, a team could download that region's bundle and documents as its own. */
+static bool
+pattern_allows(struct str pattern, const struct user_url *url)
+{
+	struct str region = str_take_until(&pattern, "/"), namespace = pattern;
+
+	if (!str_eq_c(region, "*") && !str_eq(region, url->region))
+		return false;
+	if (namespace.len == 0)
+		return url->namespace.len == 0 || !url->regional;
+	return url->namespace.len != 0 &&
+	    (str_eq_c(namespace, "*") || str_eq(namespace, url->namespace));
+}
+
 static bool
 entry_allows(struct str entry, const struct user_url *url)
 {
-	struct str regions = http_service_option(entry, "allow");
+	struct str patterns = http_service_option(entry, "allow");
 
-	if (regions.len == 0)
+	if (patterns.len == 0)
 		return !url->regional;
-	while (regions.len != 0) {
-		struct str region = str_take_until(&regions, ",");
-
-		if (str_eq_c(region, "*") || str_eq(region, url->region))
+	while (patterns.len != 0)
+		if (pattern_allows(str_take_until(&patterns, ","), url))
 			return true;
-	}
 	return false;
 }
 

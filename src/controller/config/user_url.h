@@ -12,6 +12,7 @@ struct user_url {
 	struct str url;
 	struct str region; /* of the source or the receiver */
 	bool regional; /* Its user lacks the role in all regions. */
+	struct str namespace; /* of a source that belongs to one */
 };
 
 /* Validates pull-servers and notify-servers with http_service_check() and the further `flags`. */

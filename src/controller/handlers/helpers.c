@@ -173,7 +173,8 @@ propose_source(struct request *request, enum state_command_kind kind)
 {
 	struct str url = get_create_args(request).url;
 	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_AUTHOR;
-	const struct user_url source = { USER_URL_SOURCE, url, request->routing.region, regional };
+	const struct user_url source = { USER_URL_SOURCE, url, request->routing.region, regional,
+		request->routing.namespace };
 	struct diag diag = { 0 };
 
 	/* The URL appears in listings, the audit log, backups and agents' caches. */

@@ -156,6 +156,10 @@ CLUSTER_COMMANDS = {
     ),
 }
 WRITES = {**OBJECT_WRITES, **ROLE_WRITES, **REGION_WRITES, **CLUSTER_COMMANDS}
+# A namespace has bundles, documents, rollouts and signing keys of its own.
+SCOPE_WRITES = {
+    c for c in REGION_WRITES if c.split()[0] in ("bundle", "data", "rollout", "signing-key")
+}
 
 
 def find_in_source(pattern, files):
@@ -334,6 +338,9 @@ def populate(root):
     )
     root.write("bundle source set", region="eu2", url=PULL["url"] + "secret", every_ns=HOUR_NS)
     root.write("signing-key add", region="eu2", **WRITES["signing-key add"], **note)
+    victim = {"region": "eu2", "namespace": "shop2"}
+    root.write("bundle source set", **victim, url=PULL["url"] + "secret", every_ns=HOUR_NS)
+    root.write("signing-key add", **victim, **WRITES["signing-key add"], **note)
     root.write("notify add", region="eu2", **WRITES["notify add"], **note)
     wait_until(lambda: root.request("history", target=TARGET).get("result"), 30, "a decision")
     wait_until(lambda: root.request("report", period_s=3600)["result"]["targets"], 30, "a rollup")
@@ -363,7 +370,7 @@ def fleet(tmp_path_factory):
         "--pull-servers",
         f"{source.url}ours/ token={token} allow=eu",
         "--pull-servers",
-        f"{source.url}theirs/ token={token} allow=eu2",
+        f"{source.url}theirs/ token={token} allow=eu2,eu/shop",
         validity="1d",
     ) as fleet, wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
         fleet.https_port, fleet.grpc_port, fleet.source = https_port, grpc_port, source
@@ -448,11 +455,12 @@ def selectors(user, cmd):
     """Yields every combination of the arguments that select a region or an object."""
     victim, own = (CIRCUIT, "circuit/pay") if "circuit" in cmd else (TARGET, "deployment/web")
     own = f"{user.region}/shop/{own}{'-copy' if cmd in WRITES else ''}"
+    names_victim = "role" in cmd or (cmd in SCOPE_WRITES and user.name == "team")
     choices = {
         "region": (None, "", "*", "eu", "eu2"),
         "key": (None, own, victim, f"{user.region}/*/*/vault"),
         "target": (None, own, victim),
-        "namespace": (None, "", "shop", "shop2") if "role" in cmd else (None, "shop"),
+        "namespace": (None, "", "shop", "shop2") if names_victim else (None, "shop"),
     }
     for values in itertools.product(*choices.values()):
         yield {name: value for name, value in zip(choices, values) if value is not None}
@@ -463,7 +471,8 @@ def may_write(user, cmd, args):
         return args.get("key", "").startswith("eu2/shop/" if user.name == "team" else "eu/")
     if cmd in CLUSTER_COMMANDS or args.get("region") != user.region:
         return False
-    return user.name != "team" or (cmd in ROLE_WRITES and args.get("namespace") == "shop")
+    is_own = cmd in (*ROLE_WRITES, *SCOPE_WRITES) and args.get("namespace") == "shop"
+    return user.name != "team" or is_own
 
 
 # -- Generated tests ----------------------------------------------------------
@@ -682,6 +691,8 @@ def test_writes_change_nothing_foreign(attacker):
             # Permitted writes are slow, so they get one foreign argument at a time.
             if allowed and (len(args) > 2 or not re.search("shop2|'eu2'", str(args))):
                 continue
+            if allowed and cmd in SCOPE_WRITES:
+                continue  # It has no foreign argument, and test_layers_admission.py covers it.
             code, raw = attacker.call(cmd, {**args, **extra}, bodies.get(cmd, b""))
             attacker.check((cmd, args), raw)
             assert (code != "DENIED") == allowed, (cmd, args, raw)
@@ -952,4 +963,23 @@ def test_pull_token_is_sent_only_for_its_owner(fleet, role_region, folder, is_se
             "the download",
         )
         user.write("data delete", region="eu", path=name)
+    assert ("Authorization" in source.headers) == is_sent
+
+
+@pytest.mark.parametrize(
+    "namespace, folder, is_sent",
+    [("shop", "ours", False), ("shop", "theirs", True), ("search", "theirs", False)],
+)
+def test_pull_token_of_a_region_is_not_sent_for_a_team(fleet, namespace, folder, is_sent):
+    source, scope = fleet.source, {"region": "eu", "namespace": namespace}
+    source.body = b"1"
+    with User(fleet, f"{namespace}_{folder}", "author", **scope) as user:
+        url = f"{source.url}{folder}/"
+        user.write("data source set", **scope, path=folder, url=url, every_ns=24 * HOUR_NS)
+        wait_until(
+            lambda: "document" in user.request("data show", **scope, path=folder)["result"],
+            30,
+            "the download",
+        )
+        user.write("data delete", **scope, path=folder)
     assert ("Authorization" in source.headers) == is_sent
