@@ -2,26 +2,17 @@
 
 Each test has a region of its own, and users with real certificates.
 """
-import concurrent.futures
 import contextlib
 import io
 import json
 import os
-import socket
 import subprocess
 import tarfile
 import tempfile
 
 import pytest
-from harness import wire
 from harness.fixtures import running_fleet
 from harness.fleet import FAST_ELECTION, OK, SLOW, HttpServer, run_regent, wait_until, write
-
-SLOW_TESTS = "package slow_test\n\n" + "".join(
-    f"test_{i} if count([1 | all := numbers.range(1, 1000); some x in all; some y in all; "
-    "x * y == -1]) == 0\n"
-    for i in range(2000)
-)
 
 
 @pytest.fixture(scope="module")
@@ -153,7 +144,7 @@ def test_a_namespace_has_only_rules_of_limited_size(fleet):
     for files, reason in (
         ({"s.rego": "package scaling\n\ndesired_replicas := 3\n"}, "cannot define scaling"),
         ({"a.rego": "package envoy.authz\n\nallow := true\n"}, "no rule uses the package"),
-        ({"t.rego": 'package teams.shop\n\nat_least["a"] := 2\n'}, "teams"),
+        ({"t.rego": 'package teams.shop\n\nat_least["a"] := 2\n'}, "--namespace NAMESPACE"),
         ({"data.json": json.dumps({"a": os.urandom(200_000).hex()})}, "may have at most"),
         ({"data.json": json.dumps({"a": "x" * 2_000_000})}, "the limit for a namespace"),
         ({f"d{i}/data.json": "1" for i in range(201)}, "more than 200 files"),
@@ -182,7 +173,7 @@ def test_pipeline_tests_run_under_the_outer_layers(fleet):
     def expecting(replicas):
         test = (
             "package plan_test\n\ntest_size if {\n"
-            '\t[result] := regent.pipeline({"min": 1, "max": 40, "desired": 10}, [{"time": 1}])\n'
+            '\t[result] := regent.pipeline({"min": 1, "max": 40, "desired": 10}, [{"time": 1, "input": {}}])\n'
             f"\tresult.desired == {replicas}\n}}\n"
         )
         return {**floor(15), "plan_test.rego": test}
@@ -276,43 +267,10 @@ def test_namespaces_poll_their_own_sources(fleet):
         wait_until(lambda: shop.active() == 1, 30, "the bundle arrives")
         for user in (region, shop):
             wait_until(
-                lambda: user.run("data", "show", "shop").out.strip() == "7", 30, "a document"
+                lambda: user.run("data", "show", "shop", "--json").json().get("document") == 7,
+                30,
+                "a document",
             )
         assert region.active() is None
         fails(shop.run("bundle", "source", "set", "http://169.254.169.254/"), "169.254.169.254")
         succeeds(shop.run("bundle", "source", "delete"))
-
-
-def test_hanging_servers_of_a_team_delay_no_other_source(fleet):
-    search = Admin(fleet, "hanging", "search")
-    with socket.create_server(("127.0.0.1", 0), backlog=64) as silent, contextlib.closing(
-        HttpServer()
-    ) as server, wire.Admin(fleet.any().socket, seconds=30 * SLOW) as root:
-        hanging = {
-            "url": f"http://127.0.0.1:{silent.getsockname()[1]}/",
-            "every_ns": 3600 * 10**9,
-        }
-        for i in range(16):
-            scope = {"region": "hanging", "namespace": f"team{i}", "create_region": True}
-            root.write("bundle source set", **scope, **hanging)
-        server.body = pack(floor(2))
-        succeeds(search.run("bundle", "source", "set", server.url))
-        wait_until(lambda: search.active() == 1, 30, "the bundle arrives before any timeout")
-
-
-def test_slow_pushes_of_teams_do_not_delay_the_region(fleet):
-    region, archive = Admin(fleet, "busy"), pack({**floor(2), "slow_test.rego": SLOW_TESTS})
-    succeeds(region.push(floor(1)))
-
-    def push_slowly(number):
-        with wire.Admin(fleet.any().socket, seconds=120 * SLOW) as session:
-            # Those that are still queued after this timeout are not validated.
-            scope = {"region": "busy", "namespace": f"team{number}", "timeout_ms": 4000}
-            return session.request("bundle push", archive, **scope)["code"]
-
-    with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        pushes = [pool.submit(push_slowly, number) for number in range(8)]
-        succeeds(region.push(floor(2)))
-        succeeds(region.run("bundle", "rollback"))
-        assert "scope=busy/" not in fleet.logs(), "a team's validation has ended first"
-        assert "OK" not in [push.result() for push in pushes]

@@ -13,7 +13,7 @@ enum {
 	NAMESPACE_UNPACKED_MAX = 1 << 20, /* Bytes of all files, including tests and data. */
 	NAMESPACE_POLICY_BYTES_MAX = 128 << 10, /* Of Rego, without the tests. */
 	NAMESPACE_DEFINITIONS_MAX = 500, /* Rules and functions, without the tests. */
-	/* The sizes above leave loopholes, such as a constant that is expensive to precompute. */
+	/* The sizes above leave loopholes, such as YAML whose aliases expand to a large value. */
 	NAMESPACE_COMPILE_MS = 100, /* Of CPU time. */
 	NAMESPACE_COMPILED_BYTES_MAX = 8 << 20,
 	NAMESPACE_TESTS_CPU_S = 5, /* For all tests together. */

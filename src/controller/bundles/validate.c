@@ -123,64 +123,52 @@ begin_note(struct validation *validation)
 
 /* The checks, which run in the sandbox. Each returns false if it has rejected the bundle. */
 
-struct load_cost {
-	int64_t cpu_ns, bytes;
-};
-
-/* Returns what this process has used so far. Under a sanitizer, the bytes are always 0. */
-static struct load_cost
-cost_so_far(void)
+/* Under a sanitizer, this is always 0. */
+static int64_t
+heap_bytes(void)
 {
 	struct mallinfo2 heap = mallinfo2();
 
-	return (struct load_cost){ clock_process_ns(), (int64_t)(heap.uordblks + heap.hblkhd) };
+	return (int64_t)(heap.uordblks + heap.hblkhd);
 }
 
-static struct load_cost
-cost_since(struct load_cost start)
-{
-	struct load_cost now = cost_so_far();
-
-	return (struct load_cost){ now.cpu_ns - start.cpu_ns, now.bytes - start.bytes };
-}
-
-/* Measures the loading of a bundle, without the copy that policy_new() makes of data.external. In
- * a cluster, all layers share the documents. */
-static struct load_cost
-measure_load(struct arena *arena, const struct bundle *bundle, struct value external)
-{
-	struct rego_errors errors = { .arena = arena };
-	struct load_cost start = cost_so_far(), copy, load;
-	struct policy *policy = NULL;
-
-	if (value_defined(external))
-		(void)value_copy(arena, external);
-	copy = cost_since(start);
-	start = cost_so_far();
-	IGNORE_RESULT(policy_new(bundle, &policy, &errors, NULL));
-	load = cost_since(start);
-	policy_free(policy);
-	return (struct load_cost){ load.cpu_ns - copy.cpu_ns, load.bytes - copy.bytes };
-}
-
-/* Checks a namespace's bundle after a first compilation has initialized the engine. */
+/* Loads the bundle of a namespace as the evaluator and the agents will, which also checks its
+ * settings, and limits the cost of that. All layers share the documents, so they are left out. */
 static bool
-check_load_cost(struct validation *validation, struct arena *arena, const struct bundle *bundle)
+check_load_cost(struct validation *validation, struct arena *arena, struct str archive)
 {
-	struct load_cost cost;
+	const struct scope scope = get_scope(validation);
+	const int64_t start_ns = clock_process_ns(), start_bytes = heap_bytes();
+	struct policy_cache *cache = policy_cache_new();
+	struct blob_set blobs = { .arena = arena };
+	struct catalog catalog = { 0 };
+	char sha256[SHA256_HEX_SIZE];
+	struct policy *policy;
+	const char *error;
+	int64_t cpu_ms;
 
-	sandbox_limit_cpu(NAMESPACE_COMPILE_CPU_S);
-	cost = measure_load(arena, bundle, value_get(bundle->data, value_string_c("external")));
-	if (cost.cpu_ns > NAMESPACE_COMPILE_MS * NS_PER_MS)
-		validation_fail(validation, ERR_LIMIT,
-		    "the bundle takes %lld ms to compile, but that of a namespace may take at most "
-		    "%d ms: simplify its rules, above all those that do not read the input",
-		    (long long)(cost.cpu_ns / NS_PER_MS), NAMESPACE_COMPILE_MS);
-	else if (cost.bytes > NAMESPACE_COMPILED_BYTES_MAX)
+	sha256_hex(archive.p, archive.len, sha256);
+	blob_set_add(&blobs, str_from_c(sha256), archive);
+	catalog_set_bundle(arena, &catalog,
+	    (struct catalog_bundle){ .scope = scope, .sha256 = str_from_c(sha256) });
+	policy = policy_cache_get(cache, &catalog, scope, blob_set_reader(&blobs));
+	cpu_ms = (clock_process_ns() - start_ns) / NS_PER_MS;
+	error = policy_layer(policy, LEVEL_NAMESPACE)->error;
+	if (error != NULL)
+		validation_fail(validation, ERR_REFUSED, "%s", error);
+	else if (heap_bytes() - start_bytes > NAMESPACE_COMPILED_BYTES_MAX)
 		validation_fail(validation, ERR_LIMIT,
 		    "the compiled bundle needs more than %d MiB, which is the limit for a "
-		    "namespace: reduce its data, and the values of rules that do not read the input",
+		    "namespace: reduce its data",
 		    NAMESPACE_COMPILED_BYTES_MAX >> 20);
+	else if (cpu_ms > NAMESPACE_COMPILE_MS)
+		validation_fail(validation, ERR_LIMIT,
+		    "the bundle takes %lld ms to compile, but that of a namespace may take at most "
+		    "%d ms: simplify its rules, or reduce its data",
+		    (long long)cpu_ms, NAMESPACE_COMPILE_MS);
+	policy_free(policy);
+	policy_cache_free(cache);
+	blob_set_fini(&blobs);
 	return validation->code == OK;
 }
 
@@ -318,7 +306,7 @@ run_tests(const struct validation *validation, const struct test_suite *suite,
 	int64_t deadline_ns = clock_process_ns() + limit_ms * NS_PER_MS;
 	size_t i;
 
-	for (i = 0; i < suite->cases.n && clock_process_ns() <= deadline_ns; i++) {
+	for (i = 0; i < suite->cases.n && clock_process_ns() < deadline_ns; i++) {
 		struct arena *scratch = arena_new();
 		struct test_result result = test_run(scratch, suite->policy, &suite->cases.list[i],
 		    &eval);
@@ -487,51 +475,48 @@ check_reserved_paths(struct validation *validation, const struct bundle *bundle,
 	return true;
 }
 
+/* Compiles the bundle of a namespace, and checks what only such a bundle must satisfy. */
 static bool
-check_namespace_sources(struct validation *validation, const struct bundle *bundle)
-{
-	struct diag diag = { 0 };
-
-	if (is_for_namespace(validation) && namespace_bundle_check_sources(bundle, &diag) != OK)
-		validation_fail(validation, diag.code, "%s", diag.text);
-	return validation->code == OK;
-}
-
-static bool
-check_namespace_policy(struct validation *validation, struct arena *arena,
-    const struct bundle *with_data, const struct rego_policy *policy)
+compile_for_namespace(struct validation *validation, struct arena *arena,
+    const struct bundle *with_data, struct str archive, struct rego_policy **ret)
 {
 	struct diag diag = { 0 };
 	const char *hint;
+	enum err e = namespace_bundle_check_sources(with_data, &diag);
 
-	if (!is_for_namespace(validation))
-		return true;
-	if (namespace_bundle_check_packages(with_data, policy, &diag) != OK) {
-		validation_fail(validation, diag.code, "%s", diag.text);
+	if (e == OK && !compile_policies(validation, arena, with_data, ret))
+		return false;
+	if (e == OK)
+		e = namespace_bundle_check_packages(with_data, *ret, &diag);
+	if (e != OK) {
+		validation_fail(validation, e, "%s", diag.text);
 		return false;
 	}
-	hint = namespace_bundle_missing_document(policy,
+	hint = namespace_bundle_missing_document(*ret,
 	    value_get(with_data->data, value_string_c("external")), arena);
 	if (hint != NULL)
 		buf_add_c(begin_note(validation), hint);
-	return check_load_cost(validation, arena, with_data);
+	/* The first compilation has initialized the engine, which is not the bundle's cost. */
+	return check_load_cost(validation, arena, archive);
 }
 
 /* Runs the checks in order and stops at the first failure. */
 static void
 run_checks(struct validation *validation, struct arena *arena, const struct bundle *bundle,
-    const struct bundle *with_data, struct str outer_layers)
+    const struct bundle *with_data, struct str archive, struct str outer_layers)
 {
 	struct rego_policy *policy = NULL, *tested = NULL;
 	struct policy *outer = NULL;
+	bool compiles;
 
 	sandbox_limit_cpu((unsigned)compile_limit_s(validation));
-	if (!check_namespace_sources(validation, bundle) ||
-	    !check_settings(validation, arena, with_data) ||
-	    !compile_policies(validation, arena, with_data, &policy) ||
-	    !check_roots(validation, bundle, policy) ||
+	if (is_for_namespace(validation))
+		compiles = compile_for_namespace(validation, arena, with_data, archive, &policy);
+	else
+		compiles = check_settings(validation, arena, with_data) &&
+		    compile_policies(validation, arena, with_data, &policy);
+	if (!compiles || !check_roots(validation, bundle, policy) ||
 	    !check_reserved_paths(validation, bundle, policy) ||
-	    !check_namespace_policy(validation, arena, with_data, policy) ||
 	    !check_entry_points(validation, bundle, policy))
 		goto out;
 	outer = compile_outer_layers(validation, bundle, outer_layers);
@@ -590,7 +575,8 @@ sandbox_main(void *data, struct buf *out)
 		validation_fail_diag(&validation, &diag);
 	} else {
 		with_data = bundle_with_external(arena, &bundle, external);
-		run_checks(&validation, arena, &bundle, &with_data, parts[INPUT_OUTER_LAYERS]);
+		run_checks(&validation, arena, &bundle, &with_data, parts[INPUT_ARCHIVE],
+		    parts[INPUT_OUTER_LAYERS]);
 	}
 	buf_add_byte(out, (char)validation.code);
 	buf_add_byte(out, validation.scales);

@@ -42,6 +42,7 @@ struct submitted { /* a proposed command */
 struct job { /* a job in the fake worker pool */
 	net_fn *run, *done;
 	void *data;
+	const struct net_pool *pool;
 };
 
 static struct member {
@@ -315,10 +316,9 @@ net_pool_close(struct net_pool *pool)
 enum err
 net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 {
-	UNUSED(pool);
 	if (m.n_jobs == ARRAY_LEN(m.jobs))
 		return ERR_BUSY;
-	m.jobs[m.n_jobs++] = (struct job){ run, done, data };
+	m.jobs[m.n_jobs++] = (struct job){ run, done, data, pool };
 	return OK;
 }
 

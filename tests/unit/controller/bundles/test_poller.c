@@ -128,6 +128,38 @@ TEST(busy_region_does_not_delay_another)
 	commit_all();
 }
 
+static void
+add_team_source(const char *namespace, const char *path, const char *host)
+{
+	does(m.f, STATE_SET_DATA_SOURCE,
+	    json(m.f,
+		"{\"region\":\"eu\",\"namespace\":\"%s\",\"path\":\"%s\","
+		"\"url\":\"http://%s/doc\",\"every_ns\":5000000000}",
+		namespace, path, host));
+}
+
+TEST(busy_namespace_does_not_delay_another)
+{
+	for (int i = 0; i < STATE_NAMESPACE_DOCS_MAX; i++)
+		add_team_source("shop", arena_printf(m.f->arena, "a%02d", i), "hangs");
+	advance(1);
+	assert_int_equal(calls.n, 2);
+	add_team_source("search", "a", "search");
+	advance(1);
+	assert_non_null(call_to("search"));
+}
+
+TEST(busy_namespaces_do_not_delay_their_region)
+{
+	for (int i = 0; i < 40; i++)
+		add_team_source(arena_printf(m.f->arena, "team%d", i), "a", "hangs");
+	advance(1);
+	assert_int_equal(calls.n, 32);
+	add_source("prices", "region", 5);
+	advance(1);
+	assert_non_null(call_to("region"));
+}
+
 TEST(failure_keeps_the_previous_document)
 {
 	size_t n_log;

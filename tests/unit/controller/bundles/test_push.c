@@ -347,6 +347,22 @@ TEST(a_push_without_a_region_or_a_bundle_is_refused_at_once)
 	assert_int_equal(m.n_jobs, 0);
 }
 
+TEST(namespace_does_not_occupy_the_workers_of_regions)
+{
+	static const char *const namespaces[] = { "", ",\"namespace\":\"shop\"" };
+
+	m.rt.background_pool = (struct net_pool *)&m; /* The fake only compares it. */
+	for (size_t i = 0; i < ARRAY_LEN(namespaces); i++) {
+		send_command(arena_printf(m.f->arena,
+				 "{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"%s}}",
+				 namespaces[i]),
+		    STR("not an archive"));
+		assert_int_equal(m.n_jobs, 1);
+		assert_int_equal(m.jobs[0].pool == m.rt.background_pool, i == 0);
+		run_jobs();
+	}
+}
+
 TEST(full_job_queue_returns_busy)
 {
 	for (size_t i = 0; i < ARRAY_LEN(m.jobs); i++)

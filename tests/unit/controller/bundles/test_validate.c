@@ -478,13 +478,28 @@ TEST(namespace_has_a_limit_of_definitions)
 	expect_error(w, "501 rules and functions");
 }
 
-TEST(namespace_cannot_precompute_for_long)
+TEST(namespace_has_a_limit_for_the_compiled_bundle)
+{
+	struct env *w = *state;
+	struct buf data = { 0 };
+
+	/* Each number takes 2 bytes here, and a whole value in memory. */
+	buf_add_c(&data, "{\"table\":[0");
+	for (int i = 0; i < 2000000; i++)
+		buf_add_c(&data, ",0");
+	buf_add_c(&data, "]}");
+	w->data = buf_move(w->arena, &data).p;
+	file_put(w, "a.rego", FLOOR "2\n");
+	assert_int_equal(validate_in_namespace(w), ERR_LIMIT);
+	expect_error(w, "compile");
+}
+
+TEST(namespace_needs_valid_settings)
 {
 	struct env *w = *state;
 
-	file_put(w, "a.rego",
-	    FLOOR "count(none)\n\nall := numbers.range(1, 10000)\n\n"
-		  "none := [1 | some x in all; some y in all; x * y == -1]\n");
-	assert_int_equal(validate_in_namespace(w), ERR_LIMIT);
-	expect_error(w, "to compile");
+	w->data = "{\"regent\":{\"targets\":{\"*\":{\"widnow\":\"1m\"}}}}";
+	file_put(w, "a.rego", FLOOR "2\n");
+	assert_int_equal(validate_in_namespace(w), ERR_REFUSED);
+	expect_error(w, "widnow");
 }

@@ -151,6 +151,28 @@ TEST(only_the_scope_argument_selects_the_region)
 	}
 }
 
+TEST(namespace_role_covers_the_bundles_and_keys_of_its_scope_only)
+{
+	static const char *const commands[] = { "bundle push", "bundle activate", "bundle rollback",
+		"bundle delete", "bundle source set", "bundle source delete", "signing-key add",
+		"signing-key delete", "signing-key list" };
+	struct fixture *f = *state;
+
+	does(f, STATE_GRANT_ROLE,
+	    json(f,
+		"{\"principal\":\"ann\",\"region\":\"eu\","
+		"\"namespace\":\"shop\",\"role\":\"admin\"}"));
+	for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
+		const struct rpc_command *c = find_command(commands[i]);
+
+		check(f, c, "ann", "{\"region\":\"eu\",\"namespace\":\"shop\"}", true);
+		check(f, c, "ann", "{\"region\":\"eu\",\"namespace\":\"shop2\"}", false);
+		check(f, c, "ann", "{\"region\":\"us\",\"namespace\":\"shop\"}", false);
+		check(f, c, "ann", "{\"region\":\"eu\"}", false);
+		check(f, c, "ann", "{\"namespace\":\"shop\"}", false);
+	}
+}
+
 TEST(the_error_names_the_role)
 {
 	struct fixture *f = *state;
