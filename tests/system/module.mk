@@ -48,6 +48,7 @@ system_tests = \
 	tests/system/test_layers_dry_run.py \
 	tests/system/test_ip_versions.py \
 	tests/system/test_layers_admission.py \
+	tests/system/test_layers_agent.py \
 	tests/system/test_layers_cli.py \
 	tests/system/test_layers_storage.py \
 	tests/system/test_lease.py \

@@ -406,7 +406,7 @@ def test_agent_policy_uses_and_caches_documents(tmp_path):
         wait_until(
             lambda: agent.get("/health")["policy"]["current"], 30, "the agent has all documents"
         )
-        assert agent.get("/health")["policy"]["documents"] == 1
+        assert agent.get("/health")["policy"]["layers"][0]["documents"] == 1
         wait_until(lambda: agent.feed().get("in_sync"), 30, "the agent is in sync")
         agent.stop()
         for controller in fleet.controllers.values():
@@ -416,7 +416,7 @@ def test_agent_policy_uses_and_caches_documents(tmp_path):
         assert not allows(agent, "batch")
 
 
-def test_oversized_documents_disable_agent_policy(tmp_path):
+def test_oversized_documents_keep_the_agents_last_policy(tmp_path):
     with running_fleet(0, *FAST_ELECTION) as fleet:
         agent = open_circuit(
             fleet, str(tmp_path), BREAKER.replace("data.external.trusted", '{"batch"}')
@@ -428,10 +428,14 @@ def test_oversized_documents_disable_agent_policy(tmp_path):
         wait_until(
             lambda: agent.metric("regent_agent_policy_refused") == 1,
             30,
-            "the agent disables the policy",
+            "the agent refuses the documents",
         )
-        assert "the policy is disabled" in agent.get("/health")["policy"]["reason"]
-        assert not allows(agent, "batch")
+        assert "a1: its data.external has" in agent.get("/health")["policy"]["reason"]
+        assert allows(agent, "batch")
+        wait_until(
+            lambda: "a1: its data.external has" in fleet.regent("status").out,
+            30,
+            "the status names the scope",
+        )
         fleet.regent_json("data", "delete", "big/3")
-        wait_until(lambda: allows(agent, "batch"), 60, "the agent enables the policy again")
         agent.wait_metric("regent_agent_policy_refused", lambda n: n == 0)

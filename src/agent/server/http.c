@@ -257,7 +257,7 @@ serve_health(void *owner, const struct http_request *request, struct http_respon
 		{ "region", value_string_c(listeners->runtime->config->region) },
 		{ "feed", agent_sync_status(listeners->sync, arena) },
 		{ "node", agent_sync_node_status(listeners->sync, arena) },
-		{ "policy", bundle_cache_status(listeners->bundles, request->namespace, arena) }));
+		{ "policy", bundle_cache_status(listeners->bundles, arena) }));
 	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }

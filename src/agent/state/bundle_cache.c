@@ -280,17 +280,8 @@ layer_status(const struct cached_layer *layer, const char *error, struct arena *
 		{ "external_bytes", wire_u64(arena, loaded->external_bytes) }));
 }
 
-static bool
-is_visible(const struct cached_layer *layer, struct str namespace)
-{
-	if (layer->loaded == NULL && layer->wanted == NULL)
-		return false;
-	return namespace.len == 0 || layer->level != LEVEL_NAMESPACE ||
-	    str_eq(scope_parse(str_from_c(layer->name)).namespace, namespace);
-}
-
 struct value
-bundle_cache_status(const struct bundle_cache *cache, struct str namespace, struct arena *arena)
+bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 {
 	bool is_ready = true, is_current = !cache->needs_refresh;
 	struct value reason = VALUE_UNDEF;
@@ -301,11 +292,8 @@ bundle_cache_status(const struct bundle_cache *cache, struct str namespace, stru
 	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
 		const char *error = layer_error(layer, arena);
 
-		if (!is_visible(layer, namespace))
+		if (layer->loaded == NULL && layer->wanted == NULL)
 			continue;
-		/* A compiler's error can quote the source of an outer bundle. */
-		if (error != NULL && namespace.len != 0 && layer->level != LEVEL_NAMESPACE)
-			error = "the latest version cannot be loaded";
 		n_loaded += layer->loaded != NULL;
 		is_ready &= !is_lacking(layer);
 		is_current &= layer->wanted == NULL;

@@ -56,7 +56,5 @@ bool bundle_cache_lacks_layer(const struct bundle_cache *cache, struct str key);
  * If there are several, it describes the outermost. */
 const char *bundle_cache_error(const struct bundle_cache *cache);
 
-/* Returns the "policy" object of /health in `arena`. Unless `namespace` is empty, it omits the
- * layers of all other namespaces. */
-struct value bundle_cache_status(const struct bundle_cache *cache, struct str namespace,
-    struct arena *arena);
+/* Returns the "policy" object of /health in `arena`. It names all namespaces that are loaded. */
+struct value bundle_cache_status(const struct bundle_cache *cache, struct arena *arena);

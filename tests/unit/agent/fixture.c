@@ -138,11 +138,13 @@ handle_fetch(struct fake_controller *fake, struct value request, struct sp_reque
 	uint64_t offset = wire_u64_or(request, "offset", 0);
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
+	bool is_lost = str_eq_c(wire_str_or(request, "sha256", STR("")), FIXTURE_LOST_DIGEST);
 
 	assert_true(offset < bundle.len);
 	chunk = str_from(bundle.p + offset, MIN(bundle.len - offset, (size_t)FIXTURE_CHUNK));
 	if (wire_encode_fields(WIRE_FETCHED,
-		FIELDS({ "code", value_string_c("OK") }, { "sha256", wire_get(request, "sha256") },
+		FIELDS({ "code", value_string_c(is_lost ? "NOTFOUND" : "OK") },
+		    { "sha256", wire_get(request, "sha256") },
 		    { "offset", value_int((int64_t)offset) },
 		    { "size", value_int((int64_t)bundle.len) }),
 		chunk, &bytes, &diag) != OK)
@@ -334,24 +336,28 @@ fixture_has_policy(struct fixture *fixture)
 	return bundle_cache_region(fixture->bundles) != NULL;
 }
 
-const char *
-fixture_document(struct fixture *fixture, const char *text)
+static const char *
+offer_file(struct fixture *fixture, struct str bytes)
 {
 	char *hex = arena_alloc(fixture->arena, SHA256_HEX_SIZE);
 
 	assert_true(fixture->n_documents < ARRAY_LEN(fixture->documents));
-	sha256_hex(text, strlen(text), hex);
+	sha256_hex(bytes.p, bytes.len, hex);
 	fixture->documents[fixture->n_documents].sha256 = hex;
-	fixture->documents[fixture->n_documents++].text = str_from_c(arena_strdup(fixture->arena,
-	    text));
+	fixture->documents[fixture->n_documents++].text = bytes;
 	return hex;
+}
+
+const char *
+fixture_document(struct fixture *fixture, const char *text)
+{
+	return offer_file(fixture, str_from_c(arena_strdup(fixture->arena, text)));
 }
 
 const char *
 fixture_bundle(struct fixture *fixture, const char *policy)
 {
 	char dir[] = "/tmp/regent-bundle-XXXXXX";
-	char hex[SHA256_HEX_SIZE];
 	const struct bundle_options pack_options = { .unverified = true };
 	struct buf path = { 0 }, archive = { 0 };
 	struct diag diag = { 0 };
@@ -361,13 +367,12 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 	assert_int_equal(file_write_atomic(buf_cstr(&path), policy, strlen(policy), &diag), OK);
 	if (bundle_pack_path(dir, &pack_options, &archive, &diag) != OK)
 		fail_msg("%s", diag.text);
-	sha256_hex(archive.data, archive.len, hex);
 	fixture->bundle = str_from(arena_memdup(fixture->arena, archive.data, archive.len),
 	    archive.len);
 	assert_int_equal(file_remove_tree(dir, &diag), OK);
 	buf_fini(&path);
 	buf_fini(&archive);
-	return arena_strdup(fixture->arena, hex);
+	return offer_file(fixture, fixture->bundle);
 }
 
 /* -- Setup and teardown ----------------------------------------------------- */

@@ -55,12 +55,12 @@ struct fixture {
 	const char *cluster, *rows; /* `rows` is a JSON array of changes. */
 	const char *stream; /* The stream in heartbeats; the agent's region by default. */
 	uint64_t timeline, revision;
-	struct str bundle; /* The archive that the agent downloads. */
-	/* Data documents, which the agent downloads by digest. */
+	struct str bundle; /* The latest archive, which also answers for an unknown digest. */
+	/* Archives and data documents, which the agent downloads by digest. */
 	struct {
 		const char *sha256;
 		struct str text;
-	} documents[4];
+	} documents[16];
 	size_t n_documents;
 	bool paginate; /* Send catch-up responses with one change per page. */
 	bool no_leader; /* Do not respond to registration requests. */
@@ -109,6 +109,9 @@ void fixture_set_state(struct fixture *fixture, uint64_t revision, const char *c
 
 /* Reports a queue and then timeouts for the circuit `key`, and returns the resulting limit. */
 uint32_t fixture_overload(struct fixture *fixture, const char *key);
+
+/* The controllers answer a download of this digest with an error. */
+#define FIXTURE_LOST_DIGEST "0000000000000000000000000000000000000000000000000000000000000000"
 
 /* Builds a bundle from `policy`, offers it for download, and returns its digest. */
 const char *fixture_bundle(struct fixture *fixture, const char *policy);

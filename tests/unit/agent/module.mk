@@ -22,6 +22,7 @@ agent_tests = \
 	tests/unit/agent/kubernetes/test_informer \
 	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/kubernetes/test_removal_plan \
+	tests/unit/agent/state/test_bundle_cache \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/state/test_state_store \
 	tests/unit/agent/server/test_token_review \
@@ -92,6 +93,9 @@ tests_unit_agent_ingest_test_pod_meters_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_ingest_test_push_api_SOURCES = tests/unit/agent/ingest/test_push_api.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_ingest_test_push_api_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_state_test_bundle_cache_SOURCES = tests/unit/agent/state/test_bundle_cache.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_state_test_bundle_cache_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_state_test_state_cache_SOURCES = tests/unit/agent/state/test_state_cache.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_state_test_state_cache_LDADD = $(AGENT_LIBS) $(TEST_LIBS)

@@ -452,7 +452,7 @@ TEST(oversized_documents_keep_last_good_policy)
 	fixture_run_until(&test.fixture, policy_is_rejected);
 	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_body_contains(&test, "\"allow\":true");
-	status = bundle_cache_status(test.fixture.bundles, STR(""), arena);
+	status = bundle_cache_status(test.fixture.bundles, arena);
 	assert_false(wire_bool_or(status, "current", true));
 	assert_true(str_find(wire_str_or(status, "reason", STR("")), STR("more than 16777216"),
 			0) >= 0);
