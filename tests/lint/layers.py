@@ -99,6 +99,7 @@ PUBLIC_HEADERS = {
     ],
     "opa": [
         "opa/bundle/bundle.h",
+        "opa/bundle/parts.h",
         "opa/bundle/folder.h",
         "opa/bundle/manifest.def",
         "opa/server/config_keys.def",
@@ -124,6 +125,8 @@ PUBLIC_HEADERS = {
     ],
     "decision": [
         "decision/pipeline/pipeline.h",
+        "decision/policy/policy_cache.h",
+        "decision/policy/policy_parts.h",
         "decision/backtest/backtest.h",
         "decision/rollout/difference.h",
         "decision/rollout/analysis.h",

@@ -95,7 +95,7 @@ def test_committed_document_is_visible_to_policies(fleet, tmp_path):
     text = fleet.regent("explain", "target", key, "-v").out
     assert "desired_replicas = 6" in text, text
     decision = fleet.regent_json("explain", "target", key)["decision"]
-    assert len(decision["external"]) == 64
+    assert len(decision["layers"][-1]["documents"]) == 64
     fleet.regent_json("data", "put", "sizes", "-", "--region", "d1", stdin='{"web": 7}')
     wait_until(lambda: desired(fleet, key) == 7, 30, "the policy uses the updated document")
 

@@ -12,8 +12,8 @@
 #include "base/namespace_share.h"
 
 enum {
-	/* It exceeds the sum of the controllers' limits for one region's objects, bundles, documents
-	 * and stops, so that no namespace can use up the rows of another. */
+	/* It exceeds the sum of the controllers' limits for one region's objects, bundles,
+	 * documents and stops, so that no namespace can use up the rows of another. */
 	STATE_CACHE_ROWS_MAX = 64000,
 	STATE_CACHE_BYTES_MAX = 64 << 20, /* Limit for a snapshot, on disk or as a response. */
 	STATE_CACHE_CLUSTER_MAX = 64, /* Bytes of a cluster ID. */

@@ -176,12 +176,13 @@ TEST(namespace_is_loaded_only_for_a_circuit_or_an_own_target)
 	publish(f, ROWS(f, CIRCUIT(SHOP)));
 	await_versions(f, SHOP, "eu/shop v1");
 	assert_string_equal(versions(f, BLOG), "");
-	publish(f,
-	    "[{\"kind\":\"target\",\"key\":\"eu/blog/vm/web\",\"value\":{\"desired\":1,"
-	    "\"revision\":1,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}},"
-	    "{\"kind\":\"circuit\",\"key\":\"" SHOP "\",\"value\":null}]");
+	/* For a target of its own, the agent changes to the full feed, and requests a snapshot. */
+	f->rows = ROWS(f, bundle_row(f, "eu/shop", 1, RULES), bundle_row(f, "eu/blog", 1, RULES),
+	    "{\"kind\":\"target\",\"key\":\"eu/blog/vm/web\",\"value\":{\"desired\":1,"
+	    "\"revision\":1,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}");
+	publish(f, f->rows);
 	await_versions(f, "eu/blog/vm/web", "eu/blog v1");
-	assert_string_equal(versions(f, SHOP), "");
+	await_versions(f, SHOP, "");
 	fixture_stop(f);
 }
 
