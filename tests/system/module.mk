@@ -51,6 +51,7 @@ system_tests = \
 	tests/system/test_layers_agent.py \
 	tests/system/test_layers_cli.py \
 	tests/system/test_layers_storage.py \
+	tests/system/test_layers_rollout.py \
 	tests/system/test_lease.py \
 	tests/system/test_malformed_input.py \
 	tests/system/test_member_mtls.py \

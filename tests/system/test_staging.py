@@ -5,7 +5,7 @@ import json
 
 import pytest
 from harness.fixtures import running_fleet
-from harness.fleet import OK, REFUSED, wait_until, write
+from harness.fleet import OK, REFUSED, http_get, wait_until, write
 
 RULES = {"replay": 0, "shadow": "1h"}
 
@@ -84,20 +84,17 @@ def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
     assert "activation" in region.push("--json").out
 
 
-@pytest.mark.parametrize(
-    "name, baseline", [("first", "built-in policy"), ("follower", "default bundle")]
-)
-def test_first_bundle_of_a_staged_region_is_staged(fleet, tmp_path, name, baseline):
-    region = Region(fleet, tmp_path, name)
+def test_first_bundle_of_a_staged_region_is_staged(fleet, tmp_path):
+    region = Region(fleet, tmp_path, "first")
     region.set("on", "--replay", "0s", "--shadow", "1h")
     assert "weakens" in region.push("--shadow", "1m", code=REFUSED).err
-    push_default = ("bundle", "push", region.folder, "--region", "*")
-    assert "requires staging" in fleet.any().regent(*push_default).err
-    if name == "follower":
-        fleet.regent_json(*push_default, "--approve", "intended")
-    assert baseline in region.push("--shadow", "2h").err
+    region.push("--shadow", "2h")
     rollout = region.rollout()
-    assert (rollout["active"], rollout["version"], rollout["rules"]["shadow"]) == (1, 2, "2h")
+    assert (rollout["active"], rollout["version"], rollout["rules"]["shadow"]) == (0, 1, "2h")
+    # The candidate is not served as the region's bundle.
+    assert http_get(fleet.any().http, "/bundles/first.tar.gz")[0] == 404
+    assert "no version is active" in region.run("rollout", "status").out
+    fleet.regent_json("data", "put", "limits", "-", "--region", "first", stdin="1")
 
 
 @pytest.mark.parametrize("name, undo", [("plain", "bundle rollback"), ("watched", "rollout abort")])

@@ -90,7 +90,7 @@ finish(struct waiter *w, enum exit_code code, const char *state, const char *nex
 	    scope_flags(w->arena, SCOPE_OF(w->started)));
 	w->code = code;
 	w->result = OBJECT(w->arena, { "region", value_string(w->started.region) },
-	    { "namespace", wire_text(w->started.namespace) },
+	    { "namespace", row_text(w->started.namespace) },
 	    { "version", wire_u64(w->arena, w->started.version) },
 	    { "state", value_string_c(state) });
 }

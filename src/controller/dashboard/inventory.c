@@ -2,6 +2,7 @@
 #include "api/rollout_state.h"
 #include "controller/dashboard/internal.h"
 #include "controller/replica/eval_inputs.h"
+#include "storage/state/rollout.h"
 
 enum {
 	BUNDLE_TEXT_BYTES_MAX = 4 << 20,
@@ -35,6 +36,7 @@ struct scope_bundles {
 
 struct bundle_inventory {
 	struct arena *arena;
+	struct state_view *view;
 	struct map scopes; /* from a scope's text to a struct scope_bundles */
 };
 
@@ -66,8 +68,11 @@ add_active(void *data, struct value row, struct arena *scratch)
 
 	row_object_ref_read(row, &ref);
 	bundles = map_get(&inventory->scopes, str_from_c(scope_text(scratch, SCOPE_OF(ref))));
-	if (bundles != NULL)
-		row_active_read(value_copy(inventory->arena, row), &bundles->active);
+	if (bundles == NULL)
+		return;
+	row_active_read(value_copy(inventory->arena, row), &bundles->active);
+	bundles->active.rollout = state_rollout_for_reader(inventory->view, &bundles->active,
+	    inventory->arena);
 }
 
 /* Returns the versions of one scope, newest first. */
@@ -91,8 +96,8 @@ static void
 run_bundles(struct request *request)
 {
 	const struct state_list_query all = { .with_namespaces = true };
-	struct bundle_inventory inventory = { .arena = request->arena };
 	struct state_view *view = request_view(request);
+	struct bundle_inventory inventory = { .arena = request->arena, .view = view };
 	VEC(struct value_pair) scopes = { 0 };
 	struct map_entry *entry;
 	struct diag diag = { 0 };

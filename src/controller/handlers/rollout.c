@@ -37,7 +37,7 @@ listed_rollout(struct state_view *view, const struct row_active *active, struct 
 {
 	return value_merge(arena, state_rollout_for_reader(view, active, arena).raw,
 	    OBJECT(arena, { "region", value_string(active->region) },
-		{ "namespace", wire_text(active->namespace) },
+		{ "namespace", row_text(active->namespace) },
 		{ "active", wire_u64(arena, active->version) }));
 }
 
@@ -78,7 +78,7 @@ action_args(struct request *request, bool next)
 
 	return wire_object(request->arena,
 	    ARGS_FIELDS(resume_rollout, .region = wire_text(request->routing.region),
-		.namespace = wire_text(request->routing.namespace), .version = args.version,
+		.namespace = row_text(request->routing.namespace), .version = args.version,
 		.next = next ? value_bool(true) : VALUE_UNDEF, .if_revision = args.if_revision,
 		.note = wire_text(args.note)));
 }

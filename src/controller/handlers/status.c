@@ -139,6 +139,8 @@ list_active(struct request *request, struct state_view *view, struct value *ret,
 		struct row_object_ref ref;
 
 		row_object_ref_read(rows.items[i], &ref);
+		if (wire_u64_or(ref.raw, "version", 0) == 0)
+			continue; /* The row only holds the rollout of a first bundle. */
 		if (state_access_role(request->access, ref.region, ref.namespace) != STATE_NO_ROLE)
 			avec_push(request->arena, &visible, ref.raw);
 		else if (rbac_overlaps_scope(request->access, SCOPE_OF(ref)))

@@ -112,7 +112,7 @@ rollout_build_commands(struct scope scope, const struct row_rollout *row,
     struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
 	struct value region = value_copy(arena, value_string(scope.region));
-	struct value namespace = value_copy(arena, wire_text(scope.namespace));
+	struct value namespace = value_copy(arena, row_text(scope.namespace));
 	struct value activation = wire_u64(arena, row->activation);
 	struct value step = row_enum_value(ROW_ENUM_step, (int)row->step);
 	struct value verdict = row_enum_value(ROW_ENUM_verdict, (int)judgment->verdict);

@@ -162,13 +162,25 @@ struct region_list {
 	VEC(struct str) names; /* those of them that the caller may see */
 };
 
+/* Returns ERR_NOTFOUND also for a row that only holds the rollout of a first bundle. */
+static enum err
+get_active(struct state_view *view, struct scope scope, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	enum err e = state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""), arena, ret, diag);
+
+	if (e == OK && wire_u64_or(*ret, "version", 0) == 0)
+		return err_set(diag, ERR_NOTFOUND, "no bundle is active in %s",
+		    scope_describe(arena, scope));
+	return e;
+}
+
 static bool
 has_bundle(struct state_view *view, struct scope scope, struct arena *arena)
 {
 	struct value row;
 
-	return state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""), arena, &row, NULL) ==
-	    OK;
+	return get_active(view, scope, arena, &row, NULL) == OK;
 }
 
 static enum err
@@ -396,8 +408,7 @@ bundle_find(struct state_view *view, const struct state_access *access, struct s
 	if (!state_access_can_read(access, region))
 		return err_set(diag, ERR_DENIED, "the user has no role in region " STR_FMT,
 		    STR_ARG(region));
-	e = state_get_in_scope(view, STATE_TABLE_ACTIVE, REGION_SCOPE(region), STR(""), arena, &row,
-	    diag);
+	e = get_active(view, REGION_SCOPE(region), arena, &row, diag);
 	if (e == ERR_NOTFOUND && has_bundle(view, GLOBAL_SCOPE, arena))
 		return err_set(diag, e,
 		    "region " STR_FMT " has no bundle of its own: that of all regions is at "

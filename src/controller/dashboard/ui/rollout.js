@@ -31,6 +31,8 @@ function describeRollout(rollout) {
 	const { step, state, watch_until } = rollout, reason = rollout.reason ?? rollout.comparison?.waiting_for;
 	const activity = { replay: 'is being backtested on recent history', shadow: 'is running in shadow: it is evaluated, but its results are not applied',
 		canary: 'is running as a canary on a subset of the objects' }[step];
+	if (rollout.paused_by && rollout.phase !== 'waiting')
+		return `${state === 'promoted' ? 'was promoted. Its watch waits' : 'waits'} for the rollout in ${rollout.paused_by}, and then resumes by itself.`;
 	if (state === 'promoted') return `was promoted.${watch_until ? ` A regression rolls it back until ${formatTime(watch_until / 1e9)}.` : ''}`;
 	return { running: `${activity}. ${describeNextStep(rollout)}`, paused: `${activity}. The rollout is paused until an operator resumes it.`,
 		inconclusive: `lacks evidence and needs your decision: ${reason}.` }[state] ??

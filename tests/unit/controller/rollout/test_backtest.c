@@ -74,7 +74,7 @@ store_traffic(int64_t length_s)
 }
 
 static void
-push_version(const char *replicas)
+push_in(const char *scope, const char *replicas, bool is_staged)
 {
 	struct str archive = bundle_with(replicas, json(m.f, "{}"));
 	char hex[SHA256_HEX_SIZE];
@@ -86,9 +86,10 @@ push_version(const char *replicas)
 	    OK);
 	does(m.f, STATE_PUSH_BUNDLE,
 	    json(m.f,
-		"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
-		"\"activate\":true,\"rules\":{%s}}",
-		hex, archive.len, rules));
+		"{\"region\":\"%s\",\"sha256\":\"%s\",\"size\":%zu,"
+		"\"activate\":true%s}",
+		scope, hex, archive.len,
+		is_staged ? arena_printf(m.f->arena, ",\"rules\":{%s}", rules) : ""));
 }
 
 static int
@@ -125,12 +126,11 @@ rollout(void)
 	return row.rollout;
 }
 
-/* Pushes both versions and runs until the backtest of the second has ended. */
+/* Pushes a version and runs until its backtest has ended. */
 static struct row_rollout
-backtest_against(const char *now, const char *replicas)
+run_backtest(const char *replicas)
 {
-	push_version(now);
-	push_version(replicas);
+	push_in("eu", replicas, true);
 	m.replica.revision = status_of(m.f).revision;
 	for (int ms = 0; rollout().step == ROW_STEP_REPLAY && rollout().phase == ROW_IN_PROGRESS;
 	     ms++) {
@@ -142,6 +142,13 @@ backtest_against(const char *now, const char *replicas)
 		usleep(1000);
 	}
 	return rollout();
+}
+
+static struct row_rollout
+backtest_against(const char *now, const char *replicas)
+{
+	push_in("eu", now, false);
+	return run_backtest(replicas);
 }
 
 static struct row_rollout
@@ -221,10 +228,17 @@ TEST(backtest_without_history_waits_if_it_is_the_only_step)
 	assert_int_equal(rollout().verdict, ROW_VERDICT_INCONCLUSIVE);
 }
 
+TEST(first_bundle_is_compared_with_the_outer_one)
+{
+	store_traffic(PAST_S);
+	push_in("*", "input.metrics.request_rate", false);
+	assert_int_equal(run_backtest("input.metrics.request_rate / 2").phase, ROW_STOPPED);
+}
+
 TEST(follower_runs_no_backtest)
 {
-	push_version("2");
-	push_version("1");
+	push_in("eu", "2", false);
+	push_in("eu", "1", true);
 	m.is_leader = false;
 	fire_timer();
 	assert_int_equal(m.n_jobs, 0);

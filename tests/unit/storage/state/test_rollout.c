@@ -265,9 +265,10 @@ TEST(push_with_rules_starts_rollout)
 {
 	struct fixture *f = *state;
 
-	/* There is no active version to compare with yet. */
+	/* The first version is compared with having none. */
 	push_by_rules(f, 'a');
-	assert_int_equal(active(f).version, 1);
+	assert_int_equal(active(f).version, 0);
+	assert_int_equal(act(f, STATE_PROMOTE_ROLLOUT, ",\"note\":\"n\"")->code, OK);
 	push_by_rules(f, 'b');
 	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_IN_PROGRESS);
 	assert_int_equal(apply(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":2}"))
@@ -425,4 +426,75 @@ TEST(rollback_ends_the_open_period)
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), later);
 	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), active(f).time);
+}
+
+/* Several scopes */
+
+#define ONLY_CANARY NO_REPLAY ",\"shadow\":0,\"canary_objects\":[\"shop/\"]"
+
+static struct row_active
+active_in(struct fixture *f, const char *scope)
+{
+	struct row_active row;
+
+	row_active_read(row_of(f, STATE_TABLE_ACTIVE, scope), &row);
+	return row;
+}
+
+static void
+roll_out_first(struct fixture *f, const char *scope, const char *rules)
+{
+	push(f, scope, 'a', false);
+	does(f, STATE_START_ROLLOUT,
+	    json(f, "{\"region\":\"%s\",\"version\":1,\"rules\":{%s}}", scope, rules));
+}
+
+static size_t
+count_layers(struct fixture *f)
+{
+	struct state_view *view = view_of(f);
+	struct catalog catalog;
+
+	assert_int_equal(state_catalog(view, GLOBAL_SCOPE, f->arena, &catalog, NULL), OK);
+	state_view_close(view);
+	return catalog.bundles.n;
+}
+
+TEST(first_bundle_is_no_layer_until_it_is_promoted)
+{
+	struct fixture *f = *state;
+	struct value scope = json(f, "{\"region\":\"eu/shop\",\"note\":\"n\"}");
+	struct state_backup backup;
+
+	put_target(f, WEB, 1, 9);
+	roll_out_first(f, "eu/shop", NO_REPLAY);
+	must_restore(f, backup_of(f, &backup));
+	assert_int_equal(count_layers(f), 0);
+	assert_true(decision_applies(f, WEB, 0, 0));
+	does(f, STATE_PROMOTE_ROLLOUT, scope);
+	assert_int_equal(count_layers(f), 1);
+	/* The watch returns to having no bundle, and keeps the rollout for its status. */
+	does(f, STATE_ROLLBACK_BUNDLE, scope);
+	assert_int_equal(count_layers(f), 0);
+	assert_true(active_in(f, "eu/shop").rollout.rolled_back);
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, scope)->code, ERR_NOTFOUND);
+	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu/shop\",\"version\":1}"));
+	assert_false(active_in(f, "eu/shop").known);
+}
+
+TEST(outer_rollout_takes_the_canary_from_an_inner_one)
+{
+	struct fixture *f = *state;
+	uint64_t inner;
+
+	put_target(f, WEB, 1, 9);
+	roll_out_first(f, "eu/shop", ONLY_CANARY);
+	inner = active_in(f, "eu/shop").rollout.activation;
+	roll_out_first(f, "*", "");
+	assert_true(decision_applies(f, WEB, 1, inner)); /* A backtest pauses nothing. */
+	does(f, STATE_RESUME_ROLLOUT, json(f, "{\"region\":\"*\",\"next\":true,\"note\":\"n\"}"));
+	assert_false(decision_applies(f, WEB, 1, inner));
+	assert_true(decision_applies(f, WEB, 0, 0));
+	does(f, STATE_ABORT_ROLLOUT, json(f, "{\"region\":\"*\"}"));
+	assert_true(decision_applies(f, WEB, 1, inner));
 }
