@@ -62,5 +62,5 @@ bool sandbox_is_running(const struct sandbox *sandbox);
 enum sandbox_result sandbox_wait(struct sandbox *sandbox, struct buf *output);
 /* Allows the child `seconds` more CPU time from now. Call it in the child. */
 void sandbox_limit_cpu(unsigned seconds);
-/* Sends and clears `out`, so that the parent gets it however the child ends. Call it in the child. */
+/* Sends and clears `out`, so that it survives a crash. Call it in the child. */
 void sandbox_flush(struct buf *out);

@@ -7,7 +7,7 @@
 #include "controller/replica/eval_inputs.h"
 
 enum {
-	/* CPU time for unpacking the bundles of inner scopes. The remaining ones count as readers. */
+	/* CPU time for unpacking the bundles of inner scopes. The rest count as readers. */
 	INNER_SCAN_MS = 500,
 	NAMED_SCOPES_MAX = 3, /* in a warning */
 };

@@ -609,7 +609,8 @@ authorize_show(const struct request *request, struct diag *diag)
 		return OK;
 	return err_set(diag, ERR_DENIED,
 	    "data show requires the role viewer in %s; " STR_FMT
-	    " has no role there. A role in an inner scope shows only the active documents under %s/",
+	    " has no role there. A role in an inner scope shows only the active documents "
+	    "under %s/",
 	    scope_describe(request->arena, scope), STR_ARG(request->principal), SHARED_DOCUMENTS);
 }
 

@@ -2,7 +2,7 @@
  * or of a spec, on the current metrics of each target and circuit. It catches what tests
  * miss, such as an absent metric, a wrong type or a sixth of the replicas.
  *
- * An inner scope must not be able to hold or delay the change of an outer one. The verdict therefore
+ * An inner scope must not be able to hold or delay an outer scope's change. The verdict therefore
  * comes from the layers of the change's own scope and of the outer ones. A second pass adds each
  * object's inner layers, within limits of its own. It clears the findings that do not occur under
  * them, and reports what only they cause in a note.

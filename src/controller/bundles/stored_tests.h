@@ -39,6 +39,7 @@ struct test_failure {
 };
 
 /* Gets the failure at or after *position, which starts at 0, and advances that. Returns false at
- * the end. The result is valid until the caller returns to the event loop. `monitor` may be NULL. */
+ * the end. The result is valid until the caller returns to the event loop. `monitor` may be
+ * NULL. */
 bool test_monitor_next_failure(const struct test_monitor *monitor, size_t *position,
     struct test_failure *ret);

@@ -142,8 +142,8 @@ note_unread(void *data)
 	if (check->has_hidden_bundle && check->unread.n != 0 &&
 	    !value_defined(scaling_spec_tracked(check->request->arena, &check->spec)))
 		request_add_note(check->request,
-		    "no metric has a goal, such as per_replica, so the target scales on them only if "
-		    "the policy of an outer scope reads them");
+		    "no metric has a goal, such as per_replica, so the target scales on them only "
+		    "if the policy of an outer scope reads them");
 	for (size_t i = 0; !check->has_hidden_bundle && i < check->unread.n; i++)
 		request_add_note(check->request,
 		    "metric " STR_FMT " has no goal and the %s policy does not name it, so the "
