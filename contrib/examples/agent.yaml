@@ -55,7 +55,7 @@
 # Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is the lowercase singular, such as deployment or rollout.
 #kubernetes: false
 
-# Sync ScalingTarget, Circuit and PolicyBundle resources into this region. Requires kubernetes, and this agent in the controllers' resource-agents.
+# Sync ScalingTarget, Circuit, RuleSet and PolicyBundle resources into this region. Requires kubernetes, and this agent in the controllers' resource-agents.
 #kubernetes-resources: false
 
 # Collect metrics from statsd, scrape, remote_write, otlp, cgroup, process or machine sources. Reloadable.

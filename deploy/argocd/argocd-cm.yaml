@@ -24,6 +24,7 @@ data:
       {type = "Ready", status = "Unknown", health = "Degraded"},
       {type = "Paused", status = "True", health = "Suspended"},
       {type = "SignalsAvailable", status = "False", health = "Degraded"},
+      {type = "Failing", status = "True", health = "Degraded"},
     }
     for _, rule in ipairs(rules) do
       local condition = conditions[rule.type]
@@ -34,3 +35,4 @@ data:
     return {status = "Healthy", message = status.reason or conditions.Ready.message}
   resource.customizations.health.regent.example_Circuit: *health
   resource.customizations.health.regent.example_PolicyBundle: *health
+  resource.customizations.health.regent.example_RuleSet: *health

@@ -109,11 +109,15 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/workloads.h \
 	src/agent/operator/authority.c \
 	src/agent/operator/authority.h \
+	src/agent/operator/bundle_progress.c \
+	src/agent/operator/bundle_progress.h \
 	src/agent/operator/cause.c \
 	src/agent/operator/cause.h \
 	src/agent/operator/claims.c \
 	src/agent/operator/claims.h \
 	src/agent/operator/internal.h \
+	src/agent/operator/namespace_bundle.c \
+	src/agent/operator/namespace_bundle.h \
 	src/agent/operator/operator.c \
 	src/agent/operator/operator.h \
 	src/agent/operator/policy_bundle.c \
@@ -122,6 +126,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/operator/resources.h \
 	src/agent/operator/retry.c \
 	src/agent/operator/retry.h \
+	src/agent/operator/rule_files.c \
+	src/agent/operator/rule_files.h \
 	src/agent/operator/status.c \
 	src/agent/operator/status.h \
 	src/agent/operator/status_writer.c \

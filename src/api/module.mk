@@ -1,5 +1,6 @@
 noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
+	src/api/bundle_delivery.h \
 	src/api/catalog.c \
 	src/api/catalog.h \
 	src/api/format.c \

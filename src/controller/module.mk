@@ -195,6 +195,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/rollout/backtest.h \
 	src/controller/rpc/admin_server.c \
 	src/controller/rpc/admin_server.h \
+	src/controller/rpc/agent_access.c \
+	src/controller/rpc/agent_access.h \
 	src/controller/rpc/dispatch.c \
 	src/controller/rpc/forwarding.c \
 	src/controller/rpc/forwarding.h \

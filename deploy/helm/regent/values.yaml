@@ -123,7 +123,7 @@ rbac:
   # idle pods first. Kubernetes cannot limit the right to annotations. Unless `namespaces` leaves
   # out the release's namespace, the agents then run only beside a controller.
   patchPods: false
-  # Add ScalingTargets and Circuits to the built-in roles view, edit and admin.
+  # Add ScalingTargets, Circuits and RuleSets to the built-in roles view, edit and admin.
   aggregateToUserRoles: true
 
 certificates:

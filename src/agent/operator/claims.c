@@ -9,7 +9,8 @@
 #include "base/region_key.h"
 
 enum {
-	COMMANDS_MAX = SP_REQUESTS_MAX - 2, /* The poll and the bundle need one each. */
+	/* The poll and the region's bundle need one each. */
+	COMMANDS_MAX = SP_REQUESTS_MAX - NAMESPACE_COMMANDS_MAX - 2,
 	FEED_WAIT_S = 60, /* After a restore, the revision of a write may never arrive. */
 };
 

@@ -15,21 +15,42 @@
 
 enum {
 	RESOURCE_SPEC_MAX = 32 << 10, /* Bytes of JSON. The controllers accept less. */
+	RULE_SET_SPEC_MAX = 128 << 10, /* Bytes of JSON. */
 	RESOURCE_STATUS_MAX = 32 << 10, /* A larger status was written by another program. */
 	RESOURCE_EVENTS_MAX = 8, /* Recent Events per resource whose repeats are counted. */
 	APPROVAL_DIGITS = 12, /* Of a SHA-256, which name the content that is approved. */
+	NAMESPACE_COMMANDS_MAX = 3, /* In flight for the bundles of all namespaces. */
 };
 
 #define APPROVE_ANNOTATION CUSTOM_RESOURCE_GROUP "/approve"
 
-enum resource_kind { KIND_TARGET, KIND_CIRCUIT, KIND_BUNDLE, KIND__COUNT };
+enum resource_kind { KIND_TARGET, KIND_CIRCUIT, KIND_BUNDLE, KIND_RULE_SET, KIND__COUNT };
 
 struct resource_type {
 	struct kube_operator *op;
 	enum resource_kind kind;
 	const char *name, *plural; /* "ScalingTarget" and "scalingtargets" */
+	bool is_bundle; /* It is a PolicyBundle or a RuleSet. */
 	struct k8s_informer *informer;
 	struct ratelimited_warning warning;
+};
+
+/* The status of a PolicyBundle or a RuleSet. `state` has no reason while the result is pending. */
+struct bundle_progress {
+	struct cause state;
+	const char *ready, *step, *verdict; /* Static. `ready` is NULL until the state is known. */
+	uint64_t version;
+	char digest[SHA256_HEX_SIZE];
+};
+
+/* The place of a RuleSet in the bundle of its namespace. */
+struct bundle_member {
+	struct namespace_bundle *bundle;
+	char digest[SHA256_HEX_SIZE]; /* Of the spec. */
+	bool is_sent; /* The command in flight carries the current spec, and no other edit. */
+	bool is_delivered; /* The last delivery has the current spec. */
+	bool is_in_effect; /* That delivery is active, and has some spec of this RuleSet. */
+	struct cause failure; /* One of its rules fails at run time. */
 };
 
 struct resource {
@@ -38,7 +59,8 @@ struct resource {
 	char *namespace, *name, *uid; /* The namespace of a PolicyBundle is "". */
 	uint64_t generation;
 	int64_t created_ns;
-	char *key; /* NULL if none can be formed. The key of a PolicyBundle is the region. */
+	char
+	    *key; /* The region for a PolicyBundle. NULL for a RuleSet, or if none can be formed. */
 	char *spec, *status; /* JSON or NULL. The spec of a target or circuit is converted. */
 	char approval[APPROVAL_DIGITS + 1]; /* The value of APPROVE_ANNOTATION, or "". */
 	bool passive; /* The spec forbids scaling. */
@@ -53,6 +75,9 @@ struct resource {
 	/* The results of the latest tick and scaling, for a target. */
 	struct cause signals, limit, scale_failure;
 	int64_t scaled_ns; /* Unix time, or 0 before this process has scaled it. */
+
+	struct bundle_progress progress;
+	struct bundle_member rules;
 
 	/* The status writer. */
 	struct fair_item item;
@@ -86,12 +111,6 @@ struct bundle_sync {
 	struct cause unreadable; /* The ConfigMap could not be packed. */
 	bool busy, is_current; /* A command is in flight; its input is unchanged. */
 	bool poll_is_stale; /* A command ended after the pending poll was sent. */
-
-	/* For the status. `state` has no reason while the result is pending. */
-	struct cause state;
-	const char *ready, *step, *verdict; /* Static. */
-	uint64_t version;
-	char digest[SHA256_HEX_SIZE];
 };
 
 struct kube_operator {
@@ -114,14 +133,15 @@ struct kube_operator {
 	struct map resources, claims; /* By `id`, in order of arrival; and by `key`. */
 	bool needs_election;
 	struct bundle_sync bundle;
+	struct map namespaces; /* Of struct namespace_bundle, by name. */
 
 	/* The poll of the leader, which also shows that this agent may write. */
 	bool polling, authorized;
 	int64_t poll_due_ns; /* Monotonic. */
 	struct cause refusal;
 
-	struct fair_queue commands, writes; /* Of claims, and of resources. */
-	unsigned n_commands, n_writes; /* In flight. */
+	struct fair_queue commands, turns, writes; /* Of claims, of namespaces, and of resources. */
+	unsigned n_commands, n_turns, n_writes; /* In flight. */
 	unsigned write_budget; /* Requests that may still start before the next pass. */
 	struct ratelimited_warning command_warning, write_warning;
 };

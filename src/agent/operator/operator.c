@@ -5,6 +5,7 @@
 #include "agent/operator/cause.h"
 #include "agent/operator/claims.h"
 #include "agent/operator/internal.h"
+#include "agent/operator/namespace_bundle.h"
 #include "agent/operator/policy_bundle.h"
 #include "agent/operator/resources.h"
 #include "agent/operator/status_writer.h"
@@ -105,6 +106,7 @@ on_polled(void *arg, enum err e, const char *text, struct value result)
 	wire_resource_status_read(result, &state);
 	for (uint32_t i = 0; state.targets.tag == VALUE_ARRAY && i < state.targets.len; i++)
 		store_health(op, state.targets.items[i]);
+	namespace_bundles_compare(op, state.namespaces);
 	if (policy_bundle_may_reconcile(op)) {
 		if (op->needs_election) /* An updated resource must not look deleted. */
 			resources_elect(op);
@@ -189,6 +191,7 @@ run_pass(void *data)
 	if (!op->polling && clock_mono_ns() >= op->poll_due_ns)
 		poll_leader(op, STR(""));
 	claims_reconcile(op);
+	namespace_bundles_reconcile(op);
 	status_writer_run(op);
 }
 
@@ -218,6 +221,7 @@ operator_new(const struct agent_runtime *runtime, const struct agent_state *stat
 		.command_warning.log = daemon_log_warning,
 		.write_warning.log = daemon_log_warning };
 	fair_queue_init(&op->commands);
+	fair_queue_init(&op->turns);
 	fair_queue_init(&op->writes);
 	resources_open(op, agent_kubernetes_namespaces(kubernetes));
 	actuator_set_supervisor(actuator, (struct actuator_supervisor){ may_scale, on_scaled, op });
@@ -236,7 +240,9 @@ operator_free(struct kube_operator *op)
 	actuator_set_supervisor(op->actuator, (struct actuator_supervisor){ 0 });
 	resources_close(op);
 	claims_close(op);
+	namespace_bundles_close(op);
 	fair_queue_fini(&op->commands);
+	fair_queue_fini(&op->turns);
 	fair_queue_fini(&op->writes);
 	cause_clear(&op->refusal);
 	mem_free(op);

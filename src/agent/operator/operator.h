@@ -1,4 +1,4 @@
-/* The Kubernetes operator: syncs ScalingTarget, Circuit and PolicyBundle resources to
+/* The Kubernetes operator: syncs ScalingTarget, Circuit, RuleSet and PolicyBundle resources to
  * the controllers, and writes their status and Events.
  *
  * Reconciliation is level-triggered. Each pass compares the resources with the state
@@ -6,7 +6,7 @@
  *
  * Invariants:
  * 1. Nothing is written unless something differs, so a restart writes nothing.
- * 2. A row is deleted only if its resource is known to be gone, never after an error.
+ * 2. A row or a rule is deleted only if its resource is known to be gone, never after an error.
  * 3. A workload is not scaled once its resource is gone, even without controllers.
  * 4. A rejected spec leaves the resource's last accepted one in effect.
  * 5. Of the agents in a failover group, only the active one writes. The others watch the
@@ -14,9 +14,10 @@
  *
  * Each file of this folder calls only those in earlier lines:
  *
- *   cause.c, retry.c, stored_json.c, authority.c
+ *   cause.c, retry.c, stored_json.c, authority.c, rule_files.c
  *   sync_result.c
- *   claims.c, policy_bundle.c
+ *   bundle_progress.c
+ *   claims.c, policy_bundle.c, namespace_bundle.c
  *   status.c
  *   status_writer.c
  *   resources.c

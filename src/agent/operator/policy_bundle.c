@@ -6,14 +6,12 @@
  * the bundle active, because it may authorize requests. */
 #include "agent/operator/policy_bundle.h"
 
-#include <stdio.h>
-
 #include "agent/operator/authority.h"
+#include "agent/operator/bundle_progress.h"
 #include "agent/operator/cause.h"
 #include "agent/operator/retry.h"
 #include "agent/operator/stored_json.h"
 #include "agent/operator/sync_result.h"
-#include "api/rollout_state.h"
 #include "base/jws.h"
 #include "base/region_key.h"
 #include "opa/bundle/bundle.h"
@@ -79,9 +77,9 @@ reset_source(struct bundle_sync *b)
 {
 	buf_fini(&b->archive);
 	cause_clear(&b->unreadable);
-	cause_clear(&b->state);
 	b->is_current = false;
 	if (b->owner != NULL) {
+		cause_clear(&b->owner->progress.state);
 		cause_clear(&b->owner->rejected);
 		b->owner->sync_retry = (struct retry){ 0 };
 	}
@@ -193,57 +191,11 @@ send_command(const struct bundle_ctx *c, const char *cmd, struct value args, str
 		on_result(c->op, diag.code, diag.text, VALUE_UNDEF);
 }
 
-/* Describes what became of the accepted bundle with this digest. */
-static void
-describe_progress(const struct bundle_ctx *c, struct str sha256)
-{
-	const struct row_rollout *rollout = &c->active.rollout;
-	struct bundle_sync *b = &c->op->bundle;
-	enum rollout_state state = rollout_state_get(rollout);
-	struct str reason = rollout_state_reason(rollout);
-
-	cause_clear(&b->owner->rejected);
-	if (rollout->known && str_eq(rollout->sha256, sha256) && state != ROLLOUT_STATE_ABORTED)
-		b->verdict = row_enum_name(ROW_ENUM_verdict, (int)rollout->verdict);
-	if (str_eq(c->active.sha256, sha256)) {
-		b->ready = "True";
-		cause_set(&b->state, "Synced", "version %llu is active",
-		    (unsigned long long)c->active.version);
-	} else if (k8s_u64(c->source.held, "revision") > c->active.activation &&
-	    k8s_u64(c->source.held, "version") > rollout->version) {
-		cause_set(&b->state, "Held",
-		    "the change needs approval: run `regent bundle activate --region %s --version "
-		    "%llu --approve REASON`; " STR_FMT,
-		    c->op->config->region, (unsigned long long)k8s_u64(c->source.held, "version"),
-		    STR_ARG(k8s_string(c->source.held, "reason")));
-	} else if (!str_eq(rollout->sha256, sha256) || rollout->phase == ROW_DONE) {
-		cause_set(&b->state, "Superseded",
-		    "a user has replaced or rolled back this bundle: change its source, or run "
-		    "`regent bundle activate`");
-	} else if (rollout->phase == ROW_STOPPED) {
-		cause_set(&b->state,
-		    state == ROLLOUT_STATE_ROLLED_BACK ? "RolledBack" : "RolloutStopped", STR_FMT,
-		    STR_ARG(reason));
-	} else if (state == ROLLOUT_STATE_INCONCLUSIVE) {
-		b->ready = "Unknown";
-		b->step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
-		cause_set(&b->state, "RolloutInconclusive",
-		    STR_FMT ": run `regent rollout approve` or `regent rollout abort`",
-		    STR_ARG(reason));
-	} else {
-		b->ready = "Unknown";
-		b->step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
-		cause_set(&b->state, "RollingOut",
-		    "version %llu is %s the step %s: see `regent rollout status`",
-		    (unsigned long long)rollout->version,
-		    rollout->phase == ROW_WAITING ? "waiting after" : "in", b->step);
-	}
-}
-
 static void
 reconcile_config_map(const struct bundle_ctx *c)
 {
 	struct bundle_sync *b = &c->op->bundle;
+	struct cause *state = &b->owner->progress.state;
 	const char *from = arena_printf(c->arena, "ConfigMap " STR_FMT "/" STR_FMT,
 	    STR_ARG(k8s_string(c->spec, "configMap.namespace")),
 	    STR_ARG(k8s_string(c->spec, "configMap.name")));
@@ -253,15 +205,15 @@ reconcile_config_map(const struct bundle_ctx *c)
 	if (e == ERR_BUSY)
 		return;
 	if (e != OK)
-		cause_set(&b->state, e == ERR_DENIED ? "Forbidden" : "APIError", "%s", diag.text);
+		cause_set(state, e == ERR_DENIED ? "Forbidden" : "APIError", "%s", diag.text);
 	else if (b->unreadable.reason != NULL)
-		cause_set(&b->state, b->unreadable.reason, "%s", b->unreadable.message);
+		cause_set(state, b->unreadable.reason, "%s", b->unreadable.message);
 	else if (b->archive.len == 0)
-		cause_set(&b->state, "ConfigMapNotFound", "%s does not exist", from);
+		cause_set(state, "ConfigMapNotFound", "%s does not exist", from);
 	else if (c->source.source.known)
 		send_command(c, "bundle source delete", value_object_from(NULL, 0), STR(""));
 	else if (str_eq_c(c->source.sha256, b->sha256) && str_eq_c(c->source.from, from))
-		describe_progress(c, c->source.sha256);
+		bundle_progress_describe(b->owner, &c->active, &c->source, c->arena);
 	else
 		send_command(c, "bundle push",
 		    OBJECT(c->arena, { "from", value_string_c(from) },
@@ -273,12 +225,13 @@ static void
 reconcile_url(const struct bundle_ctx *c)
 {
 	struct bundle_sync *b = &c->op->bundle;
+	struct cause *state = &b->owner->progress.state;
 	struct str interval = k8s_string(c->spec, "interval"), url = k8s_string(c->spec, "url");
 	int64_t every_ns = DEFAULT_INTERVAL_S * NS_PER_S;
 
 	if (interval.len != 0 &&
 	    !clock_parse_duration(arena_strndup(c->arena, interval.p, interval.len), &every_ns))
-		cause_set(&b->state, "InvalidSpec", "interval: expected a duration, such as 60s");
+		cause_set(state, "InvalidSpec", "interval: expected a duration, such as 60s");
 	else if (!str_eq_c(c->source.source.note, c->note))
 		send_command(c, "bundle source set",
 		    OBJECT(c->arena, { "url", value_string(url) },
@@ -286,11 +239,11 @@ reconcile_url(const struct bundle_ctx *c)
 			{ "every_ns", value_int(every_ns) }),
 		    STR(""));
 	else if (c->source.error.known)
-		cause_set(&b->state, "SourceFailed", STR_FMT, STR_ARG(c->source.error.text));
+		cause_set(state, "SourceFailed", STR_FMT, STR_ARG(c->source.error.text));
 	else if (c->source.revision != c->source.source.revision ||
 	    (c->source.sha256.len != 0 &&
 		clock_wall_ns() - FIRST_FETCH_S * NS_PER_S > c->source.source.time))
-		describe_progress(c, c->source.sha256);
+		bundle_progress_describe(b->owner, &c->active, &c->source, c->arena);
 }
 
 /* Returns true if the principal is this agent, or another one of its failover group. */
@@ -321,12 +274,8 @@ policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_sta
 	c.arena = arena_new();
 	row_active_read(state->active, &c.active);
 	row_document_read(state->source, &c.source);
-	cause_clear(&b->state);
-	b->ready = "False";
-	b->step = b->verdict = NULL;
-	b->version = c.active.version;
-	IGNORE_RESULT(snprintf(b->digest, sizeof(b->digest), STR_FMT, STR_ARG(c.active.sha256)));
 	if (b->owner != NULL) {
+		bundle_progress_reset(b->owner, &c.active);
 		c.spec = stored_json_get(c.arena, b->owner->spec);
 		c.note = arena_printf(c.arena, "%s, uid %s, generation %llu", b->owner->id,
 		    b->owner->uid, (unsigned long long)b->owner->generation);

@@ -6,7 +6,9 @@
 
 #include "agent/operator/cause.h"
 #include "agent/operator/claims.h"
+#include "agent/operator/namespace_bundle.h"
 #include "agent/operator/policy_bundle.h"
+#include "agent/operator/rule_files.h"
 #include "agent/operator/status.h"
 #include "agent/operator/status_writer.h"
 #include "agent/operator/stored_json.h"
@@ -53,10 +55,13 @@ static void
 resource_free(struct resource *r)
 {
 	struct cause *causes[] = { &r->invalid, &r->excluded, &r->rejected, &r->signals, &r->limit,
-		&r->scale_failure };
+		&r->scale_failure, &r->progress.state, &r->rules.failure };
 	char *strings[] = { r->id, r->namespace, r->name, r->uid, r->key, r->spec, r->status };
 
-	resource_release(r, true);
+	if (r->type->kind == KIND_RULE_SET)
+		namespace_bundle_remove(r);
+	else
+		resource_release(r, true);
 	status_writer_remove(r);
 	IGNORE_RESULT(map_delete(&r->type->op->resources, str_from_c(r->id)));
 	for (size_t i = 0; i < ARRAY_LEN(causes); i++)
@@ -106,6 +111,36 @@ resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 		    RESOURCE_SPEC_MAX);
 }
 
+/* Discards the results for the previous spec of a RuleSet. */
+static void
+rule_set_reset(struct resource *r)
+{
+	cause_clear(&r->invalid);
+	cause_clear(&r->rejected);
+	cause_clear(&r->progress.state);
+	r->sync_retry = (struct retry){ 0 };
+	r->rules.is_sent = r->rules.is_delivered = false;
+	namespace_bundle_update(r);
+}
+
+static void
+rule_set_set_spec(struct resource *r, struct value object)
+{
+	struct diag diag = { 0 };
+
+	rule_set_reset(r);
+	stored_json_set(&r->spec, k8s_field(object, "spec"), RULE_SET_SPEC_MAX);
+	if (rule_files_check(k8s_field(object, "spec.files"), &diag) != OK)
+		cause_set(&r->invalid, "InvalidSpec", "%s", diag.text);
+	else if (r->spec == NULL)
+		cause_set(&r->invalid, "LimitExceeded",
+		    "spec.files: larger than %d KiB: make the files smaller, or divide them among "
+		    "several RuleSets",
+		    RULE_SET_SPEC_MAX >> 10);
+	else
+		sha256_hex(r->spec, strlen(r->spec), r->rules.digest);
+}
+
 static struct str
 resource_id(struct arena *arena, const struct resource_type *type, struct str key)
 {
@@ -145,6 +180,8 @@ resource_set_approval(struct resource *r, struct value object)
 		return;
 	IGNORE_RESULT(snprintf(r->approval, sizeof(r->approval), STR_FMT, STR_ARG(text)));
 	r->sync_retry = (struct retry){ 0 };
+	if (r->type->kind == KIND_RULE_SET)
+		namespace_bundle_update(r);
 }
 
 static void
@@ -152,9 +189,12 @@ on_upsert(void *owner, struct str key, struct value object)
 {
 	struct resource_type *type = owner;
 	struct resource *r = resource_get(type, key, object);
+	bool has_new_spec = object_generation(object) != r->generation || r->too_large;
 	struct arena *arena = arena_new();
 
-	if (object_generation(object) != r->generation || r->too_large)
+	if (has_new_spec && type->kind == KIND_RULE_SET)
+		rule_set_set_spec(r, object);
+	else if (has_new_spec)
 		resource_set_spec(r, object, arena);
 	resource_set_approval(r, object);
 	r->generation = object_generation(object);
@@ -176,7 +216,10 @@ on_too_large(void *owner, struct str key, struct value identity, const char *mes
 {
 	struct resource *r = resource_get(owner, key, identity);
 
-	resource_release(r, false);
+	if (r->type->kind == KIND_RULE_SET)
+		rule_set_reset(r);
+	else
+		resource_release(r, false);
 	cause_clear(&r->rejected);
 	cause_set(&r->invalid, "InvalidSpec", "%s", message);
 	r->generation = object_generation(identity);
@@ -227,6 +270,7 @@ resources_open(struct kube_operator *op, const char *namespaces)
 		[KIND_TARGET] = { "ScalingTarget", "scalingtargets" },
 		[KIND_CIRCUIT] = { "Circuit", "circuits" },
 		[KIND_BUNDLE] = { "PolicyBundle", "policybundles" },
+		[KIND_RULE_SET] = { "RuleSet", "rulesets" },
 	};
 
 	for (enum resource_kind kind = 0; kind < KIND__COUNT; kind++) {
@@ -236,6 +280,7 @@ resources_open(struct kube_operator *op, const char *namespaces)
 			.kind = kind,
 			.name = names[kind][0],
 			.plural = names[kind][1],
+			.is_bundle = kind == KIND_BUNDLE || kind == KIND_RULE_SET,
 			.warning.log = daemon_log_warning };
 		type->informer = k8s_informer_new(op->client,
 		    &(struct k8s_informer_config){ .api_version = CUSTOM_RESOURCE_API_VERSION,
@@ -270,8 +315,8 @@ resources_forget_results(struct kube_operator *op)
 
 	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;) {
 		struct resource *r = entry->data;
-		struct cause *causes[] = { &r->rejected, &r->signals, &r->limit,
-			&r->scale_failure };
+		struct cause *causes[] = { &r->rejected, &r->signals, &r->limit, &r->scale_failure,
+			&r->progress.state, &r->rules.failure };
 
 		for (size_t k = 0; k < ARRAY_LEN(causes); k++)
 			cause_clear(causes[k]);
@@ -281,7 +326,7 @@ resources_forget_results(struct kube_operator *op)
 		r->compared = 0;
 		r->elected = false; /* The rows show which of two equals has won. */
 	}
-	cause_clear(&op->bundle.state);
+	namespace_bundles_forget_results(op);
 	op->needs_election = true;
 }
 

@@ -4,6 +4,8 @@
  * with other changes, but do not cause a write. */
 #include "agent/operator/status.h"
 
+#include <ctype.h>
+
 #include "agent/kubernetes/workloads.h"
 #include "agent/operator/authority.h"
 #include "agent/operator/claims.h"
@@ -37,7 +39,7 @@ status_inputs(const struct resource *r)
 	struct str key = str_from_c(r->key == NULL ? "" : r->key);
 	const struct workload *w = workloads_get(op->workloads, key);
 	const struct cause *causes[] = { &r->excluded, &r->rejected, &r->signals, &r->limit,
-		&r->scale_failure, &op->refusal };
+		&r->scale_failure, &r->progress.state, &r->rules.failure, &op->refusal };
 	uint64_t numbers[] = { state_cache_timeline(op->cache),
 		r->type->kind == KIND_TARGET ? state_cache_target(op->cache, key)->revision :
 					       state_cache_circuit(op->cache, key)->revision,
@@ -45,16 +47,14 @@ status_inputs(const struct resource *r)
 		r->type->kind == KIND_CIRCUIT && state_cache_circuit(op->cache, key)->stop.known,
 		r->elected, (uint64_t)r->scaled_ns, connectivity_is_disconnected(op->connectivity),
 		operator_may_write(op), w != NULL && w->observed, w == NULL ? 0 : w->requested,
-		w == NULL ? 0 : w->ready };
+		w == NULL ? 0 : w->ready, r->progress.version, r->rules.is_in_effect };
 	uint64_t hash = hash_bytes(numbers, sizeof(numbers));
 
 	for (size_t i = 0; i < ARRAY_LEN(causes); i++)
 		hash = mix(mix(hash, causes[i]->reason), causes[i]->message);
 	if (w != NULL)
 		hash = mix(mix(hash, w->reason), w->message);
-	if (r == op->bundle.owner)
-		hash = mix(hash + op->bundle.version, op->bundle.state.message);
-	return hash;
+	return mix(hash, r->progress.verdict);
 }
 
 /* -- Conditions ------------------------------------------------------------- */
@@ -136,15 +136,15 @@ add_sync_failure(struct status_ctx *c)
 {
 	const struct cause *causes[] = { &c->r->invalid, &c->r->excluded, &c->r->rejected,
 		&c->op->refusal };
+	bool has_accepted_spec = c->r->rules.is_in_effect ||
+	    (c->r->elected && resource_owns_row(c->r));
 
 	for (size_t i = 0; i < ARRAY_LEN(causes); i++) {
 		if (causes[i]->reason == NULL)
 			continue;
 		add_notable(c, "Ready", "False", causes[i]->reason,
 		    arena_printf(c->arena, "%s%s", causes[i]->message,
-			c->r->elected && resource_owns_row(c->r) ?
-			    "; the last accepted spec stays in effect" :
-			    ""));
+			has_accepted_spec ? "; the last accepted spec stays in effect" : ""));
 		return true;
 	}
 	if (!connectivity_is_disconnected(c->op->connectivity))
@@ -292,7 +292,7 @@ circuit_fields(struct status_ctx *c)
 static struct value
 bundle_fields(struct status_ctx *c)
 {
-	const struct bundle_sync *b = &c->op->bundle;
+	const struct bundle_progress *b = &c->r->progress;
 
 	if (c->n_conditions == 0 && b->state.reason == NULL)
 		return VALUE_UNDEF;
@@ -301,6 +301,47 @@ bundle_fields(struct status_ctx *c)
 	return OBJECT(c->arena, { "version", count_if(c, b->version != 0, b->version) },
 	    { "digest", row_text(str_from_c(b->digest)) }, { "step", wire_text_c(b->step) },
 	    { "verdict", wire_text_c(b->verdict) });
+}
+
+/* Returns `text` in one line, because kubectl prints only the first one in a column. */
+static const char *
+single_line(struct arena *arena, const char *text)
+{
+	char *line = arena_alloc(arena, strlen(text) + 1);
+	size_t n = 0;
+
+	for (const char *c = text; *c != '\0'; c++)
+		if (!isspace((unsigned char)*c))
+			line[n++] = *c;
+		else if (n != 0 && line[n - 1] != ' ')
+			line[n++] = ' ';
+	line[n] = '\0';
+	return line;
+}
+
+static struct value
+rule_set_fields(struct status_ctx *c)
+{
+	const struct bundle_member *rules = &c->r->rules;
+	bool is_ready = c->n_conditions == 0 && c->r->progress.state.reason != NULL &&
+	    strcmp(c->r->progress.ready, "True") == 0;
+	struct value fields = bundle_fields(c);
+
+	/* An invalid RuleSet, too, waits for the state of its namespace. */
+	if (!value_defined(fields) || (c->r->progress.ready == NULL && operator_may_write(c->op)))
+		return VALUE_UNDEF;
+	if (rules->failure.reason == NULL)
+		add_condition(c, "Failing", "False", "NoFailure", "no rule fails at run time");
+	else
+		add_condition(c, "Failing", "True", rules->failure.reason, rules->failure.message);
+	if (is_ready && rules->failure.reason != NULL)
+		c->headline = rules->failure.message;
+	c->headline = single_line(c->arena, c->headline);
+	return value_merge(c->arena, fields,
+	    OBJECT(c->arena,
+		{ "acceptedGeneration",
+		    rules->is_delivered ? wire_u64(c->arena, c->r->generation) :
+					  k8s_field(c->old, "acceptedGeneration") }));
 }
 
 /* -- The whole status ------------------------------------------------------- */
@@ -344,6 +385,8 @@ status_build(const struct resource *r, struct value old, struct arena *arena)
 		return VALUE_UNDEF;
 	if (r == c.op->bundle.owner)
 		status = bundle_fields(&c);
+	else if (r->type->kind == KIND_RULE_SET)
+		status = rule_set_fields(&c);
 	else if (r->excluded.reason == NULL &&
 	    (failed ? resource_owns_row(r) : resource_is_synced(r)))
 		status = r->type->kind == KIND_TARGET ? target_fields(&c) : circuit_fields(&c);

@@ -82,7 +82,7 @@ static void
 add_transitions(struct resource *r, struct value old, struct value status, struct arena *arena)
 {
 	static const char *const normal[][2] = { { "Ready", "True" }, { "Paused", "False" },
-		{ "SignalsAvailable", "True" }, { "Limited", "False" } };
+		{ "SignalsAvailable", "True" }, { "Limited", "False" }, { "Failing", "False" } };
 	struct str state = k8s_string(status, "state"), old_state = k8s_string(old, "state");
 
 	for (size_t i = 0; i < ARRAY_LEN(normal); i++) {
@@ -90,10 +90,11 @@ add_transitions(struct resource *r, struct value old, struct value status, struc
 		struct value now = status_find_condition(status, str_from_c(normal[i][0]));
 		struct str reason = k8s_string(now, "reason");
 		bool is_normal = str_eq_c(k8s_string(now, "status"), normal[i][1]);
+		/* Each version of a bundle, step of its rollout and error in its files counts. */
+		const char *compared = r->type->is_bundle && i == 0 ? "message" : "reason";
 
 		if (reason.len == 0 || (i != 0 && is_normal && !value_defined(before)) ||
-		    (str_eq(reason, k8s_string(before, "reason")) &&
-			k8s_u64(status, "version") == k8s_u64(old, "version")))
+		    str_eq(k8s_string(now, compared), k8s_string(before, compared)))
 			continue;
 		status_writer_add_event(r,
 		    !is_normal && strcmp(normal[i][0], "Paused") != 0 &&

@@ -28,31 +28,37 @@ resource_approval(const struct resource *r, struct arena *arena)
 	    value_string_c(arena_printf(arena, "annotation " APPROVE_ANNOTATION " of %s", r->id));
 }
 
+const char *
+approval_command(const struct resource *r, const char *digest, struct arena *arena)
+{
+	return arena_printf(arena,
+	    "kubectl annotate --overwrite %s." CUSTOM_RESOURCE_GROUP " %s%s%s " APPROVE_ANNOTATION
+	    "=%s",
+	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest);
+}
+
 /* Replaces the first line of the controller's message, which is the remedy for `regent`. The
  * remedy comes first, because a long message is truncated. A single line has a remedy that an
  * annotation cannot replace: only an author of the region may approve. */
-static void
-set_held(struct resource *r, const char *message)
+void
+resource_set_held(struct resource *r, const char *digest, const char *message)
 {
 	const char *newline = strchr(message, '\n');
-	char digest[SHA256_HEX_SIZE];
+	struct arena *arena = arena_new();
 
-	if (newline == NULL) {
+	if (newline == NULL)
 		cause_set(&r->rejected, "Held", "%s", message);
-		return;
-	}
-	content_digest(r, digest);
-	cause_set(&r->rejected, "Held",
-	    "the change needs approval: run `kubectl annotate --overwrite %s." CUSTOM_RESOURCE_GROUP
-	    " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
-	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest,
-	    newline + 1);
+	else
+		cause_set(&r->rejected, "Held", "the change needs approval: run `%s`; %s",
+		    approval_command(r, digest, arena), newline + 1);
+	arena_free(arena);
 }
 
 void
 resource_set_result(struct resource *r, enum err e, const char *text, const char *invalid)
 {
 	const char *reason = invalid;
+	char digest[SHA256_HEX_SIZE];
 
 	retry_schedule(&r->sync_retry, e != OK);
 	switch (e) {
@@ -65,10 +71,14 @@ resource_set_result(struct resource *r, enum err e, const char *text, const char
 	case ERR_EVAL:
 		break;
 	case ERR_HELD:
-		set_held(r, text);
+		content_digest(r, digest);
+		resource_set_held(r, digest, text);
 		return;
 	case ERR_REFUSED:
-		reason = r->type->kind == KIND_BUNDLE ? invalid : "Conflict";
+		reason = r->type->is_bundle ? invalid : "Conflict";
+		break;
+	case ERR_EXISTS:
+		reason = "Conflict";
 		break;
 	case ERR_LIMIT:
 		reason = "LimitExceeded";

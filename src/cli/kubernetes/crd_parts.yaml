@@ -115,7 +115,37 @@
       interval: {type: string, description: 'time between polls of the URL, such as 60s', maxLength: 32, pattern: '^([0-9]+[smh])+$'}
   status:
     <<: *common_status
-    version: {type: integer, description: version of the bundle in Regent}
-    digest: {type: string, description: digest of the bundle}
-    step: {type: string, description: current step of the bundle's rollout}
-    verdict: {type: string, description: 'verdict of the rollout: pending, passed, inconclusive or failed'}
+    version: &version {type: integer, description: version of the active bundle}
+    digest: &digest {type: string, description: digest of the active bundle}
+    step: &step {type: string, description: current step of the bundle's rollout}
+    verdict: &verdict {type: string, description: 'verdict of the rollout: pending, passed, inconclusive or failed'}
+
+- names: {kind: RuleSet, plural: rulesets, singular: ruleset, shortNames: [rrs], categories: [regent]}
+  scope: Namespaced
+  description: A RuleSet supplies Rego rules for the ScalingTargets and Circuits of its namespace.
+  columns:
+  - {name: Version, type: integer, jsonPath: .status.version}
+  - {name: Step, type: string, priority: 1, jsonPath: .status.step}
+  - {name: Verdict, type: string, priority: 1, jsonPath: .status.verdict}
+  - *ready
+  - {name: Failing, type: string, jsonPath: '.status.conditions[?(@.type=="Failing")].status'}
+  - *age
+  - *reason
+  spec:
+    type: object
+    description: files that join those of the namespace's other RuleSets in one bundle
+    required: [files]
+    properties:
+      files:
+        type: object
+        description: contents by path, such as sale.rego, sale_test.rego or sale/data.yaml
+        minProperties: 1
+        maxProperties: 100
+        additionalProperties: {type: string}
+  status:
+    <<: *common_status
+    acceptedGeneration: {type: integer, format: int64, description: latest generation of the spec that Regent has accepted}
+    version: *version
+    digest: *digest
+    step: *step
+    verdict: *verdict

@@ -237,8 +237,8 @@ const struct command command_cluster_crds = {
 	.arguments = "",
 	.summary = "Print the Kubernetes CustomResourceDefinitions",
 	.about =
-	    "Prints the definitions of ScalingTarget, Circuit and PolicyBundle for this version of "
-	    "Regent. The Helm chart installs the same definitions; use this command if you manage "
+	    "Prints the definitions of ScalingTarget, Circuit, RuleSet and PolicyBundle for this "
+	    "version of Regent. The Helm chart installs the same definitions; use this command if you manage "
 	    "CRDs separately.",
 	.options = crds_table,
 	.run = crds_run,

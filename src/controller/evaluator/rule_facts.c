@@ -8,6 +8,7 @@
 enum {
 	FAILURES_NAMED_MAX = 3, /* of one object; the others are counted */
 	FAILURE_TEXT_MAX = 200, /* bytes of each */
+	NAMESPACE_FAILURES_MAX = 16, /* of one object */
 };
 
 /* Returns the text on the heap, and frees the buffer. */
@@ -145,6 +146,27 @@ by_name(const void *a, const void *b)
 }
 
 static void
+print_failure(struct buf *text, const struct rule_failure *failure)
+{
+	buf_printf(text, "%s fails at " ORIGIN_FMT ": %.*s%s", failure->origin.package,
+	    ORIGIN_ARG(failure->origin), FAILURE_TEXT_MAX, failure->text,
+	    strlen(failure->text) > FAILURE_TEXT_MAX ? "..." : "");
+}
+
+static void
+add_namespace_failure(struct rule_facts *facts, const struct rule_failure *failure)
+{
+	struct buf text = { 0 };
+
+	if (failure->origin.level != LEVEL_NAMESPACE ||
+	    facts->namespace_failures.n == NAMESPACE_FAILURES_MAX)
+		return;
+	print_failure(&text, failure);
+	vec_push(&facts->namespace_failures,
+	    ((struct file_failure){ mem_strdup(failure->origin.file), take_text(&text) }));
+}
+
+static void
 add_failures(struct rule_facts *facts, const struct rule_results *results)
 {
 	struct buf text = { 0 };
@@ -154,11 +176,11 @@ add_failures(struct rule_facts *facts, const struct rule_results *results)
 
 		vec_push(&facts->failed_packages[failure->origin.level],
 		    mem_strdup(failure->origin.package));
-		if (i < FAILURES_NAMED_MAX)
-			buf_printf(&text, "%s%s fails at " ORIGIN_FMT ": %.*s%s",
-			    i == 0 ? "" : "; ", failure->origin.package,
-			    ORIGIN_ARG(failure->origin), FAILURE_TEXT_MAX, failure->text,
-			    strlen(failure->text) > FAILURE_TEXT_MAX ? "..." : "");
+		add_namespace_failure(facts, failure);
+		if (i >= FAILURES_NAMED_MAX)
+			continue;
+		buf_add_c(&text, i == 0 ? "" : "; ");
+		print_failure(&text, failure);
 	}
 	for (size_t level = 0; level < SCOPE_LEVELS; level++)
 		if (facts->failed_packages[level].n != 0)
@@ -248,6 +270,11 @@ rule_facts_fini(struct rule_facts *facts)
 		mem_free(facts->warnings.items[i].location);
 		mem_free(facts->warnings.items[i].reasons);
 	}
+	for (size_t i = 0; i < facts->namespace_failures.n; i++) {
+		mem_free(facts->namespace_failures.items[i].file);
+		mem_free(facts->namespace_failures.items[i].text);
+	}
+	vec_fini(&facts->namespace_failures);
 	vec_fini(&facts->uses);
 	vec_fini(&facts->warnings);
 	*facts = (struct rule_facts){ 0 };

@@ -34,11 +34,17 @@ struct policy_facts { /* the layers that have decided */
 	enum scope_level entry_level; /* of that layer */
 };
 
+struct file_failure { /* a package of the object's namespace that has failed */
+	char *file; /* that has the error */
+	char *text; /* with the package, the file and the line */
+};
+
 struct rule_facts { /* all zeros is empty */
 	struct policy_facts policy; /* set by the evaluator */
 	char *texts[RULE_FACT_COUNT]; /* NULL if the fact does not hold */
 	VEC(struct rule_use) uses;
 	VEC(char *) failed_packages[SCOPE_LEVELS]; /* each sorted */
+	VEC(struct file_failure) namespace_failures; /* the first few, for the status of RuleSets */
 	VEC(struct rule_warning) warnings;
 	unsigned n_omitted_warnings;
 	double headroom; /* the highest; 0 if there is none */

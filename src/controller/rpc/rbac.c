@@ -17,10 +17,9 @@
 #include <unistd.h>
 
 #include "base/region_key.h"
+#include "controller/rpc/agent_access.h"
 #include "controller/rpc/internal.h"
 #include "storage/state/args.h"
-
-#define AGENT_PREFIX "agent:"
 
 enum { USER_BYTES = 4096 }; /* buffer size for getpwuid_r() */
 
@@ -255,16 +254,11 @@ require_object(struct request *request, struct str key, struct diag *diag)
 	    diag);
 }
 
-/* Makes an agent in resource-agents an author of its region, for these commands only. */
+/* Makes an agent in resource-agents an author of its region. agent_access.c narrows that. */
 static enum err
-load_agent_access(struct request *request, struct str agent, const struct row_manager *manager,
-    struct diag *diag)
+load_agent_access(struct request *request, struct str agent, struct diag *diag)
 {
-	static const char *const commands[] = { "target put", "target delete", "circuit put",
-		"circuit delete", "bundle push", "bundle source set", "bundle source delete",
-		"resource status" };
 	struct state_access *access = arena_zalloc(request->access_arena, sizeof(*access));
-	bool allowed = false;
 
 	request->access = access;
 	if (!controller_config_has_resource_agent(request->rpc->rt->config, agent))
@@ -273,18 +267,16 @@ load_agent_access(struct request *request, struct str agent, const struct row_ma
 		    " may not sync custom resources: add it to --resource-agents on all "
 		    "controllers",
 		    STR_ARG(agent));
-	for (size_t i = 0; i < ARRAY_LEN(commands); i++)
-		allowed |= strcmp(request->command->name, commands[i]) == 0;
-	if (!allowed)
-		return err_set(diag, ERR_DENIED, "agents may not run %s", request->command->name);
-	if (request->command->scope == SCOPE_KEY &&
-	    !str_eq(manager->agent, region_key_name(agent)) &&
-	    !row_agent_fits_group(region_key_name(agent), manager->agent))
-		return err_set(diag, ERR_DENIED,
-		    "managed_by must name agent " STR_FMT " or its failover group", STR_ARG(agent));
 	avec_push(request->access_arena, &access->grants,
 	    ((struct row_grant){ .region = region_key_region(agent), .role = ROW_AUTHOR }));
 	return OK;
+}
+
+static bool
+is_agent(const struct request *request)
+{
+	return request->caller != NULL &&
+	    str_starts_with(str_from_c(request->caller->name), STR(AGENT_PREFIX));
 }
 
 static enum err
@@ -298,23 +290,17 @@ load_access(struct request *request, struct diag *diag)
 	row_manager_read(args.managed_by, &manager);
 	arena_free(request->access_arena);
 	request->access_arena = arena_new();
-	if (str_starts_with(str_from_c(name), STR(AGENT_PREFIX)))
-		return load_agent_access(request, str_from_c(name + strlen(AGENT_PREFIX)), &manager,
-		    diag);
+	if (is_agent(request))
+		return load_agent_access(request, str_from_c(name + strlen(AGENT_PREFIX)), diag);
 	request->access = rbac_load(request->replica, request->caller, request->access_arena);
 	return !manager.known ? OK : err_set(diag, ERR_DENIED, "only agents may set managed_by");
 }
 
-enum err
-rbac_authorize(struct request *request, struct diag *diag)
+static enum err
+require_role(struct request *request, struct diag *diag)
 {
 	const struct request_routing *args = &request->routing;
 
-	if (!request->rbac_enforced)
-		return OK;
-	MUST(request->caller != NULL);
-	if (load_access(request, diag) != OK)
-		return ERR_DENIED;
 	switch (request->command->scope) {
 	case SCOPE_ALL_REGIONS:
 		break;
@@ -332,6 +318,17 @@ rbac_authorize(struct request *request, struct diag *diag)
 		return require_part_of(request, STR(""), diag);
 	}
 	return require_all_of(request, STR("*"), STR(""), diag);
+}
+
+enum err
+rbac_authorize(struct request *request, struct diag *diag)
+{
+	if (!request->rbac_enforced)
+		return OK;
+	MUST(request->caller != NULL);
+	if (load_access(request, diag) != OK || require_role(request, diag) != OK)
+		return ERR_DENIED;
+	return is_agent(request) ? agent_access_check(request, diag) : OK;
 }
 
 bool
@@ -409,6 +406,7 @@ rbac_is_namespaced(const struct request *request)
 							args->region;
 	/* An agent writes a custom resource on behalf of its namespace. */
 	return value_defined(value_get(request->args, value_string_c("managed_by"))) ||
+	    (is_agent(request) && args->namespace.len != 0) ||
 	    state_access_role(request->access, region, STR("")) < (int)request->command->role;
 }
 

@@ -507,7 +507,7 @@ check_entry_decides(struct bundle_check *c, const struct entry *entry, const cha
 }
 
 static void
-check_entries(struct bundle_check *c)
+check_entries(struct bundle_check *c, const struct bundle *bundle)
 {
 	struct analysis *a = &c->analysis;
 	const struct entry *scaling = &c->entries[ENTRY_SCALING];
@@ -515,11 +515,14 @@ check_entries(struct bundle_check *c)
 	/* A bundle of settings alone configures the default behavior. */
 	bool has_only_settings = a->definitions.n == 0 &&
 	    value_defined(wire_get(a->data, "regent"));
+	/* The deletion of a RuleSet may leave only helpers, or nothing (agent/operator). */
+	bool may_lack_entry = a->options.may_be_foreign ||
+	    wire_bool_or(wire_get(bundle->manifest, "metadata"), "is_remainder", false);
 
 	check_entry_decides(c, scaling, "scaling");
 	check_entry_decides(c, circuit, "circuit");
-	if (a->options.may_be_foreign || has_only_settings || c->has_rules ||
-	    scaling->node != NULL || circuit->node != NULL)
+	if (may_lack_entry || has_only_settings || c->has_rules || scaling->node != NULL ||
+	    circuit->node != NULL)
 		return;
 	analysis_refuse(a,
 	    (struct finding){ NULL, "the bundle has no entry point",
@@ -571,7 +574,7 @@ policy_check_compiled(const struct rego_policy *rego, const struct bundle *bundl
 	check_definitions(&c);
 	/* A misplaced rule is the better explanation of a missing entry point. */
 	if (!a->has_error)
-		check_entries(&c);
+		check_entries(&c, bundle);
 	if (check->warnings != NULL)
 		warn_of_circuit_rules(a, bundle->circuit);
 	if (a->is_incomplete)

@@ -13,6 +13,7 @@ kubernetes_tests = \
 	tests/integration/kubernetes/test_node_enrollment.py \
 	tests/integration/kubernetes/test_pod_cpu.py \
 	tests/integration/kubernetes/test_report.py \
+	tests/integration/kubernetes/test_rule_sets.py \
 	tests/integration/kubernetes/test_service_accounts.py \
 	tests/integration/kubernetes/test_workloads.py
 TESTS += $(kubernetes_tests)

@@ -487,7 +487,7 @@ def test_roles_are_minimal(installed, plane):
     ]:
         assert not is_allowed(plane, *request), request
     admin = json.dumps(plane.get("/apis/rbac.authorization.k8s.io/v1/clusterroles/admin"))
-    assert "scalingtargets" in admin and "policybundles" not in admin
+    assert "scalingtargets" in admin and "rulesets" in admin and "policybundles" not in admin
 
 
 @pytest.mark.parametrize("component, pods", [("controller", 3), ("agent", 2)])

@@ -25,7 +25,7 @@ from harness.fleet import (
 
 CONTROLLERS = "namespace"  # No pods are needed.
 GROUP = "regent.example"
-PLURALS = ["scalingtargets", "circuits", "policybundles"]
+PLURALS = ["scalingtargets", "circuits", "rulesets", "policybundles"]
 LIMIT = 3
 RULES = [
     {"apiGroups": groups, "resources": resources, "verbs": verbs.split()}
@@ -356,8 +356,8 @@ at_most["the database"] := 4 if input.spec.parameters.plan
     plane.deployment(namespace, "orders", 4)
     web = k8s.target(namespace, parameters={"plan": 2})
     orders = k8s.target(namespace, "orders", "orders", parameters={"plan": 9})
-    floor = "3 replicas: a critical service (size.rego:3)"
-    assert "(size.rego:3) asks for at least 3" in k8s.wait_event(namespace, "ScaledUp")["message"]
+    floor = "3 replicas: a critical service (k8s: size.rego:3)"
+    assert "size.rego:3) asks for at least 3" in k8s.wait_event(namespace, "ScaledUp")["message"]
     assert k8s.wait_event(namespace, "CappedByRule")["type"] == "Warning"
     statuses = {
         web: k8s.wait(web, "SetByRule", "Limited", text=floor),
@@ -374,11 +374,12 @@ def test_only_the_region_approves_a_spec_that_contradicts_its_rule(k8s, plane, n
     source = {"namespace": namespace, "name": "rules"}
     files = {
         "limit.rego": f'package rules.limit\nat_most["limit"] := 5 if input.namespace == "{namespace}"',
-        "team.rego": f'package teams["{namespace}"]\nat_least["sale"] := 7',
     }
     plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source, "data": files})
     bundle = k8s.create("PolicyBundle", None, "rules", configMap=source)
+    sale = {"sale.rego": 'package rules.sale\nat_least["sale"] := 7'}
     k8s.wait(bundle)
+    k8s.wait(k8s.create("RuleSet", namespace, "sale", files=sale))
     plane.deployment(namespace, "web", 2)
     path = k8s.target(namespace)
     key = k8s.wait(path)["key"]

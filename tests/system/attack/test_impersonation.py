@@ -15,7 +15,7 @@ import time
 import pytest
 from harness import wire
 from harness.agent_client import REQUEST_ID, Client, Stream, frame, tls_context, upgrade_request
-from harness.fleet import FAST_ELECTION, OK, Fleet, wait_until
+from harness.fleet import FAST_ELECTION, OK, Fleet, run_regent, wait_until, write
 
 WEB = "eu/shop/deployment/web"
 SPEC = {"min": 1, "max": 3}
@@ -507,6 +507,39 @@ def test_resource_agent_writes_only_its_own_objects(make_fleet):
     assert put("a", managed_by={**owner("a"), "padding": "x"}) == "INVAL"
     fleet.regent_json("target", "put", WEB, "-", "--force", stdin=json.dumps(SPEC))
     assert run("a", "target delete", key=WEB, managed_by=owner("a")) == "REFUSED"
+
+
+def test_resource_agent_deletes_only_bundles_that_it_has_delivered(make_fleet, tmp_path):
+    fleet = make_fleet(1, *FAST_ELECTION, "--resource-agents", "eu/g-1,eu/g-2,eu/b")
+    rules, archive = str(tmp_path / "rules"), tmp_path / "b.tar.gz"
+    write(rules, "a.rego", 'package rules.a\nat_least["a"] := 1')
+    assert run_regent("build", "-b", rules, "-o", str(archive)).code == OK
+
+    def run(agent, cmd, body=b"", **args):
+        with Client(fleet.any().agent_port, "/rpc") as client:
+            fields = {"agent": agent, "region": "eu", "client": str(time.time_ns()), "seq": 1}
+            args = {"region": "eu", "namespace": "shop", **args}
+            args = {name: value for name, value in args.items() if value is not None}
+            return client.request("command", body=body, cmd=cmd, args=args, **fields)[0]
+
+    def push(agent, manager="g", **args):
+        origin = {"from": f"RuleSets of agent {manager}", "create_region": True}
+        return run(agent, "bundle push", archive.read_bytes(), **origin, **args)["code"]
+
+    def delete(agent, **args):
+        revision = run(agent, "resource status")["result"]["active"]["revision"]
+        return run(agent, "bundle delete", **{"if_revision": revision, **args})["code"]
+
+    assert push("b") == push("g-1", region="us") == "DENIED"
+    assert push("g-1") == push("g-1", namespace=None) == "OK"
+    assert delete("b") == delete("g-2", if_revision=None) == "DENIED"
+    assert delete("g-2", namespace=None) == "DENIED"
+    assert run("b", "rollout approve", version=1, note="n")["code"] == "DENIED"
+    for cmd in ("bundle source set", "bundle source delete", "bundle rollback", "rollout promote"):
+        assert run("g-1", cmd)["code"] == "DENIED", cmd
+    assert delete("g-2") == push("g-2") == "OK"
+    fleet.regent_json("bundle", "push", rules, "--region", "eu", "--namespace", "shop")
+    assert delete("g-2") == "DENIED"
 
 
 def test_churn_of_a_namespace_replaces_only_its_own_audit_records(make_fleet):

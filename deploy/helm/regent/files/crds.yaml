@@ -944,7 +944,7 @@ spec:
                   required: [type, status, reason, lastTransitionTime]
                 x-kubernetes-list-map-keys: [type]
                 x-kubernetes-list-type: map
-              digest: {type: string, description: digest of the bundle}
+              digest: {type: string, description: digest of the active bundle}
               observedGeneration:
                 type: integer
                 description: generation of the spec that this describes
@@ -954,7 +954,103 @@ spec:
               verdict:
                 type: string
                 description: 'verdict of the rollout: pending, passed, inconclusive or failed'
-              version: {type: integer, description: version of the bundle in Regent}
+              version: {type: integer, description: version of the active bundle}
+        required: [spec]
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: rulesets.regent.example
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  group: regent.example
+  names:
+    kind: RuleSet
+    categories: [regent]
+    plural: rulesets
+    shortNames: [rrs]
+    singular: ruleset
+  scope: Namespaced
+  versions:
+  - name: v1alpha1
+    additionalPrinterColumns:
+    - {name: Version, type: integer, jsonPath: '.status.version'}
+    - {name: Step, type: string, jsonPath: '.status.step', priority: 1}
+    - name: Verdict
+      type: string
+      jsonPath: '.status.verdict'
+      priority: 1
+    - name: Ready
+      type: string
+      jsonPath: '.status.conditions[?(@.type=="Ready")].status'
+    - name: Failing
+      type: string
+      jsonPath: '.status.conditions[?(@.type=="Failing")].status'
+    - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
+    - {name: Reason, type: string, jsonPath: '.status.reason'}
+    schema:
+      openAPIV3Schema:
+        type: object
+        description: A RuleSet supplies Rego rules for the ScalingTargets and Circuits of its namespace.
+        properties:
+          spec:
+            type: object
+            description: "files that join those of the namespace's other RuleSets in one bundle"
+            properties:
+              files:
+                type: object
+                description: 'contents by path, such as sale.rego, sale_test.rego or sale/data.yaml'
+                additionalProperties: {type: string}
+                maxProperties: 100
+                minProperties: 1
+            required: [files]
+          status:
+            type: object
+            description: state that the agent last observed
+            properties:
+              acceptedGeneration:
+                type: integer
+                description: latest generation of the spec that Regent has accepted
+                format: int64
+              conditions:
+                type: array
+                description: 'latest observations; Ready is true when the spec is in effect'
+                items:
+                  type: object
+                  properties:
+                    type: {type: string, description: name of the condition}
+                    lastTransitionTime:
+                      type: string
+                      description: time at which the status last changed
+                      format: date-time
+                    message: {type: string, description: cause as a sentence}
+                    observedGeneration:
+                      type: integer
+                      description: generation of the spec that this describes
+                      format: int64
+                    reason: {type: string, description: cause as one word in CamelCase}
+                    status:
+                      type: string
+                      description: whether the condition holds
+                      enum: ['True', 'False', Unknown]
+                  required: [type, status, reason, lastTransitionTime]
+                x-kubernetes-list-map-keys: [type]
+                x-kubernetes-list-type: map
+              digest: {type: string, description: digest of the active bundle}
+              observedGeneration:
+                type: integer
+                description: generation of the spec that this describes
+                format: int64
+              reason: {type: string, description: explanation of the current state}
+              step: {type: string, description: "current step of the bundle's rollout"}
+              verdict:
+                type: string
+                description: 'verdict of the rollout: pending, passed, inconclusive or failed'
+              version: {type: integer, description: version of the active bundle}
         required: [spec]
     served: true
     storage: true

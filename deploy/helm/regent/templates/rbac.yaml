@@ -46,8 +46,8 @@ subjects:
 - {apiGroups: [""], resources: [pods], verbs: [patch]}
 {{- end }}
 # Custom resources.
-- {apiGroups: [regent.example], resources: [scalingtargets, circuits], verbs: [list, watch]}
-- {apiGroups: [regent.example], resources: [scalingtargets/status, circuits/status], verbs: [patch]}
+- {apiGroups: [regent.example], resources: [scalingtargets, circuits, rulesets], verbs: [list, watch]}
+- {apiGroups: [regent.example], resources: [scalingtargets/status, circuits/status, rulesets/status], verbs: [patch]}
 - {apiGroups: [""], resources: [events], verbs: [create, patch]}
 {{- end }}
 
@@ -81,6 +81,6 @@ metadata:
   labels: {{- include "regent.labels" (list $ "crds") | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"
 rules:
-- {apiGroups: [regent.example], resources: [scalingtargets, circuits], verbs: [{{ $verbs }}]}
+- {apiGroups: [regent.example], resources: [scalingtargets, circuits, rulesets], verbs: [{{ $verbs }}]}
 {{- end }}
 {{- end }}

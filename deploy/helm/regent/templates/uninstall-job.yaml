@@ -18,17 +18,19 @@ container:
   {{- range .Values.rbac.namespaces }}
   - namespaces/{{ . }}/scalingtargets
   - namespaces/{{ . }}/circuits
+  - namespaces/{{ . }}/rulesets
   {{- else }}
   - scalingtargets
   - circuits
+  - rulesets
   {{- end }}
   volumeMounts: []
 {{- end }}
 
 {{- /* These apply to all namespaces, because a Role in one that has been deleted would fail the uninstallation. */}}
 {{- define "regent.statusRules" }}
-- {apiGroups: [regent.example], resources: [scalingtargets, circuits, policybundles], verbs: [list]}
-- {apiGroups: [regent.example], resources: [scalingtargets/status, circuits/status, policybundles/status], verbs: [patch]}
+- {apiGroups: [regent.example], resources: [scalingtargets, circuits, rulesets, policybundles], verbs: [list]}
+- {apiGroups: [regent.example], resources: [scalingtargets/status, circuits/status, rulesets/status, policybundles/status], verbs: [patch]}
 {{- end }}
 
 {{- define "regent.uninstallObjects" }}
