@@ -158,6 +158,7 @@ PUBLIC_HEADERS = {
         "storage/state/data_history.h",
         "storage/state/object.h",
         "storage/state/region_quota.h",
+        "storage/state/rollout.h",
         "storage/state/notify/receivers.h",
         "storage/history/compress.h",
         "storage/history/history.h",

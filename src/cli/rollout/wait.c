@@ -8,7 +8,6 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "cli/admin/scope_options.h"
 #include "cli/rollout/summary.h"
 #include "cli/core/unknown_value.h"
 
@@ -154,7 +153,9 @@ on_replaced(struct waiter *w, uint64_t active, uint64_t successor)
 static enum exit_code
 poll_once(struct waiter *w, struct arena *arena)
 {
-	struct value response = VALUE_UNDEF, args = scope_args(arena, SCOPE_OF(w->started));
+	struct value response = VALUE_UNDEF;
+	struct value args = OBJECT(arena, { "region", value_string(w->started.region) },
+	    { "namespace", row_text(w->started.namespace) });
 	enum exit_code code = client_call(&w->client, arena, "rollout list", args, STR(""),
 	    &response);
 	struct row_version active = { 0 };
