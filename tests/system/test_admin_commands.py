@@ -210,9 +210,11 @@ def test_unknown_version_cannot_be_activated(dev, tmp_path):
     assert active(dev, "a5")["version"] == 1
 
 
-def test_region_without_bundle_uses_global_bundle(dev, tmp_path):
+def test_region_without_bundle_lists_the_global_one(dev, tmp_path):
     assert push(dev, make_bundle(str(tmp_path)), "*").code == OK
-    assert active(dev, "elsewhere")["region"] == "*"
+    assert dev.regent("bundle", "show", "--region", "elsewhere").code == NOTFOUND
+    assert [v["scope"] for v in dev.regent_json("bundle", "list", "--region", "elsewhere")] == ["*"]
+    dev.regent_json("bundle", "rollback", "--region", "*")
 
 
 def test_bundles_and_regions_can_be_deleted(dev, tmp_path):

@@ -14,12 +14,14 @@ COMPANY = {
     "rules.limits": 'at_most["the company"] := 10\n'
     'at_least["a hidden plan"] := 2 if input.labels.tier == "blog"',
     "scaling": "desired_replicas := 3",
+    "circuit_breaker": "open := false",
     "only_here": "x := 1",
 }
 REGION = {
     "rules.limits": 'at_least["the region"] := 2',
     "rules.typo": 'at_most["a hidden typo"] := 9 if input.labels.teir',
     "scaling": "desired_replicas := 4",
+    "breaker": "open := false",
 }
 SALE = {"rules.limits": 'at_least["the sale"] := 15'}
 POSTING = {"rules.limits": 'at_most["a hidden parameter"] := input.spec.parameters.limit'}
@@ -29,6 +31,8 @@ def make_folder(fleet, packages):
     folder = tempfile.mkdtemp(dir=fleet.home)
     for package, rules in packages.items():
         write(folder, package.split(".")[-1] + ".rego", f"package {package}\n\n{rules}\n")
+    if "breaker" in packages:
+        write(folder, ".manifest", json.dumps({"metadata": {"regent": {"circuit": "breaker"}}}))
     return folder
 
 
@@ -106,7 +110,7 @@ def test_list_has_the_layers_and_the_objects_of_each_rule(fleet):
     rows = fleet.regent_json("bundle", "list", *EU)
     assert [(row["scope"], row["affected"], row.get("replaces")) for row in rows] == [
         ("*", 2, None),
-        ("eu", 2, ["scaling"]),
+        ("eu", 2, ["circuit_breaker", "scaling"]),
         ("eu/blog", 0, None),
         ("eu/shop", 1, None),
     ]

@@ -8,8 +8,8 @@ from harness.fleet import FAST_ELECTION, HttpServer, http_get, wait_until, write
 
 SHOP = "eu/shop/deployment/"
 PAY = "eu/shop/circuit/pay"
-HEADLINE = "6 replicas: a critical service (critical.rego:3); the load needs 2"
-REASON = 'the rule "a critical service" (critical.rego:3) asks for at least 6'
+HEADLINE = "6 replicas: a critical service (eu: critical.rego:3); the load needs 2"
+REASON = 'the rule "a critical service" (eu: critical.rego:3) asks for at least 6'
 PACKAGES = {
     "rules.load": 'needs["the plan"] := input.spec.parameters.need',
     "rules.critical": 'at_least["a critical service"] := 6 if input.labels.tier == "critical"',
@@ -18,14 +18,16 @@ PACKAGES = {
     "rules.broken": 'at_most["a parameter"] := input.spec.parameters.limit',
     "rules.alert": 'warn contains sprintf("late \\u001b\\u009b%d", [time.now_ns()]) '
     'if input.labels.tier == "noisy"',
-    "teams.shop": 'at_least["the sale"] := 7 if input.deployment == "orders"',
 }
+SALE = {"rules.shop": 'at_least["the sale"] := 7 if input.deployment == "orders"'}
 
 
-def push(fleet, folder, packages):
+def push(fleet, folder, packages, *flags):
     for package, rule in packages.items():
         write(str(folder), package.split(".")[1] + ".rego", f"package {package}\n\n{rule}\n")
-    fleet.regent_json("bundle", "push", str(folder), "--region", "eu", "--approve", "a test")
+    fleet.regent_json(
+        "bundle", "push", str(folder), "--region", "eu", *flags, "--approve", "a test"
+    )
 
 
 def put_target(fleet, key, tier="", parameters=None, **fields):
@@ -61,6 +63,7 @@ def shop(tmp_path_factory):
         put_target(fleet, SHOP + "orders", "database", {"need": 9})
         put_target(fleet, SHOP + "mail", "noisy")
         push(fleet, tmp_path_factory.mktemp("bundle"), PACKAGES)
+        push(fleet, tmp_path_factory.mktemp("bundle"), SALE, "--namespace", "shop")
         put_target(fleet, SHOP + "odd", parameters={"limit": "many"})
         wait_until(lambda: f"web: {HEADLINE}" in explain(fleet, "web"), 60, "the floor decides")
         yield fleet
@@ -69,7 +72,7 @@ def shop(tmp_path_factory):
 def test_explain_and_decisions_lead_with_the_winner(shop):
     text = explain(shop, "web")
     assert text.splitlines()[0] == f"{SHOP}web: {HEADLINE}"
-    assert "recommends 2" in text and "needs 2: the plan (load.rego:3)" in text
+    assert "recommends 2" in text and "needs 2: the plan (eu: load.rego:3)" in text
     assert "input.labels.teir" in explain(shop, "web", "--verbose")
     assert f"2 -> 6  {REASON}" in shop.regent("decisions", "--target", SHOP + "web").out
 
@@ -86,7 +89,7 @@ def test_ceiling_below_the_need_and_overruled_floors_are_reported(shop):
     assert "shop.rego:3" in wait_problem(shop, SHOP + "orders", "rule_overruled")["cause"]
     assert "critical.rego:3" in wait_problem(shop, SHOP + "small", "rule_violated")["cause"]
     assert "critical.rego:3" in shop.regent("decisions", "--target", SHOP + "small").out
-    assert "the sale (shop.rego:3), overruled by" in explain(shop, "orders")
+    assert "the sale (eu/shop: shop.rego:3), overruled by" in explain(shop, "orders")
 
 
 def test_failed_package_is_reported_and_counted(shop):
@@ -153,7 +156,8 @@ def test_expensive_package_throttles_only_its_namespace(make_fleet, tmp_path):
     blog = [f"eu/blog/deployment/t{i}" for i in range(20)]
     for key in (SHOP + "web", *blog):
         put_target(fleet, key, metrics=[{"name": "n"}])
-    push(fleet, tmp_path, {**PACKAGES, "teams.blog": slow})
+    push(fleet, tmp_path / "eu", PACKAGES)
+    push(fleet, tmp_path / "blog", {"rules.slow": slow}, "--namespace", "blog")
 
     def problems():
         return fleet.any().status().get("problems", [])

@@ -326,21 +326,45 @@ list_packages(struct arena *arena, const struct rego_policy *modules)
 	return value_object_from(packages.items, packages.n);
 }
 
+/* Returns true if `package` is an entry point of the policy `outer`, and `own` has one for the same
+ * purpose. Their names may differ, because a manifest can choose them. */
+static bool
+replaces_entry_point(const struct policy *own, const struct policy *outer, const char *package)
+{
+	const struct policy_layer *scaling = policy_scaling_layer(outer);
+	const struct policy_layer *circuit = policy_circuit_layer(outer);
+	const struct policy_layer *request = policy_request_layer(outer);
+
+	if (scaling != NULL && strcmp(scaling->scaling, package) == 0)
+		return policy_scaling_layer(own) != NULL;
+	if (circuit != NULL && strcmp(circuit->circuit, package) == 0)
+		return policy_circuit_layer(own) != NULL;
+	if (request != NULL && strcmp(request->request, package) == 0)
+		return policy_request_layer(own) != NULL;
+	return false;
+}
+
 /* Returns the packages of "*" that the bundle of a region replaces, or undefined. */
 static struct value
 replaced_packages(struct usage_job *job, const struct layer_usage *layer)
 {
 	struct arena *arena = job->request->arena;
+	const struct layer_usage *global = map_get(&job->layers_by_name, STR("*"));
 	VEC(struct value) replaced = { 0 };
 	struct value own, outer;
 
 	if (scope_level(layer->bundle.scope) != LEVEL_REGION || !layer->is_readable)
 		return VALUE_UNDEF;
 	own = list_packages(arena, get_modules(layer));
-	outer = list_packages(arena, get_modules(map_get(&job->layers_by_name, STR("*"))));
-	for (uint32_t i = 0; i < own.len; i++)
-		if (value_defined(value_get(outer, own.pairs[i].key)))
-			avec_push(arena, &replaced, own.pairs[i].key);
+	outer = list_packages(arena, get_modules(global));
+	for (uint32_t i = 0; i < outer.len; i++) {
+		struct value name = outer.pairs[i].key;
+		const char *path = arena_printf(arena, "data." STR_FMT, STR_ARG(value_str(name)));
+
+		if (value_defined(value_get(own, name)) ||
+		    replaces_entry_point(layer->policy, global->policy, path))
+			avec_push(arena, &replaced, name);
+	}
 	return replaced.n == 0 ? VALUE_UNDEF : value_array(replaced.items, replaced.n);
 }
 
