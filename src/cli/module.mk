@@ -25,13 +25,11 @@ regent_SOURCES = \
 	src/cli/admin/manifests.h \
 	src/cli/admin/multi_cluster.c \
 	src/cli/admin/multi_cluster.h \
-	src/cli/admin/default_policy.c \
 	src/cli/admin/pki.c \
 	src/cli/admin/regions.c \
 	src/cli/admin/resource.c \
 	src/cli/admin/resource.h \
 	src/cli/admin/roles.c \
-	src/cli/admin/rollout.c \
 	src/cli/admin/scope_options.c \
 	src/cli/admin/scope_options.h \
 	src/cli/admin/signing_keys.c \
@@ -124,6 +122,7 @@ regent_SOURCES = \
 	src/cli/rego/bundle_source.h \
 	src/cli/rego/capabilities.c \
 	src/cli/rego/check.c \
+	src/cli/rego/default_policy.c \
 	src/cli/rego/eval.c \
 	src/cli/rego/file_watch.c \
 	src/cli/rego/file_watch.h \
@@ -155,6 +154,7 @@ regent_SOURCES = \
 	src/cli/report/command.c \
 	src/cli/report/render.c \
 	src/cli/report/render.h \
+	src/cli/rollout/commands.c \
 	src/cli/rollout/evidence.c \
 	src/cli/rollout/evidence.h \
 	src/cli/rollout/flags.c \

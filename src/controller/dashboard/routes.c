@@ -305,7 +305,7 @@ args_read(const struct http_request *request, const struct route *path, struct a
 	if (strcmp(path->path, "bundles/") == 0) {
 		if (slash == NULL || !number_read(slash + 1, &number)) {
 			http_fail(response, 404,
-			    "the path must be bundles/REGION/VERSION, or bundles/REGION/NAMESPACE/VERSION");
+			    "the path must be bundles/SCOPE/VERSION, such as bundles/eu/shop/3");
 			return false;
 		}
 		args = with_scope(arena, args, str_from(rest, (size_t)(slash - rest)));

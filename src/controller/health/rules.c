@@ -60,7 +60,8 @@ check_failures(const struct object_check *s)
 		.summary = arena_printf(s->arena, "A package of rules fails for %s", s->name),
 		.cause = arena_printf(s->arena, "%s. While a package fails, %s.", failures, effect),
 		.remedy = arena_printf(s->arena,
-		    "Correct the rule or the data that it reads, or return to the last policy with %s.",
+		    "Correct the rule or the data that it reads, or return to the last policy "
+		    "with %s.",
 		    describe_rollbacks(s)) });
 }
 

@@ -247,8 +247,8 @@ TEST(anonymous_client_cannot_read_policies)
 	m.rt.config = &with_data;
 	expect_get("bundles/eu/1", 404, "region eu has no bundle version 1");
 	expect_get("bundles/eu/shop/1", 404, "namespace eu/shop has no bundle version 1");
-	expect_get("bundles/eu", 404, "REGION/VERSION");
-	expect_get("bundles/eu/x", 404, "REGION/VERSION");
+	expect_get("bundles/eu", 404, "SCOPE/VERSION");
+	expect_get("bundles/eu/x", 404, "SCOPE/VERSION");
 }
 
 TEST(overview_falls_back_without_a_leader)
