@@ -242,8 +242,8 @@ staging_check_delete(struct state_view *view, struct scope scope, struct arena *
 	if (e != OK || s.active.version == 0 || !value_defined(s.rules))
 		return e;
 	return err_set(diag, ERR_REFUSED,
-	    "cannot delete the active bundle: %s requires staging; an admin can run `regent cluster "
-	    "region set " STR_FMT " --staging off`",
+	    "cannot delete the active bundle: %s requires staging; an admin can run `regent "
+	    "cluster region set " STR_FMT " --staging off`",
 	    scope_describe(arena, scope), STR_ARG(quoted_region(scope)));
 }
 

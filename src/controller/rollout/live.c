@@ -5,7 +5,7 @@
 #include "controller/replica/eval_inputs.h"
 #include "storage/state/rollout.h"
 
-/* The policy of a namespace, with the rollout's layer replaced by the version that is not active. */
+/* The policy of a namespace, in which the rollout's layer has the version that is not active. */
 struct other_policy {
 	struct policy *policy; /* NULL without any bundle */
 	char catalog_digest[SHA256_HEX_SIZE]; /* of the catalog that it was built from */
