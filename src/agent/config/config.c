@@ -139,8 +139,8 @@ static const struct config_key agent_keys[] = {
 	    "account tokens. It is for the pods of this node, which then need no CA certificate. "
 	    "Requires kubernetes-audience."),
 	KEY("kubernetes-resources", BOOL, kubernetes_resources, "false", 0, 0, "",
-	    "Sync ScalingTarget, Circuit, RuleSet and PolicyBundle resources into this region. Requires "
-	    "kubernetes, and this agent in the controllers' resource-agents.",
+	    "Sync ScalingTarget, Circuit, RuleSet and PolicyBundle resources into this region. "
+	    "Requires kubernetes, and this agent in the controllers' resource-agents.",
 	    CONFIG_COMMON),
 	KEY("kubernetes-resource-limit", NUMBER, resources_per_namespace, "2000", 1, 100000, "",
 	    "Sync at most this many resources of each kind from one namespace."),

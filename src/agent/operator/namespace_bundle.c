@@ -9,7 +9,7 @@
  * The controllers record the delivery (storage/state/bundle_source.c), so a user's push or rollback
  * lasts until a RuleSet changes. A deletion never replaces a bundle that a user has pushed.
  *
- * Namespaces take turns. Each has one command in flight, and sends at most one change per second. */
+ * Namespaces take turns. Each has one command in flight, and makes at most one change a second. */
 #include "agent/operator/namespace_bundle.h"
 
 #include <stdio.h>
@@ -295,8 +295,8 @@ pack(const struct turn *t, const struct rule_parts *parts, struct buf *out, stru
 	if (t->needs_signature)
 		return err_set(diag, ERR_REFUSED,
 		    "the bundles of %s must be signed, and inline files count as unsigned: push a "
-		    "signed bundle with `regent bundle push`, or ask the administrator of the signing "
-		    "key to exempt the namespace",
+		    "signed bundle with `regent bundle push`, or ask the administrator of the "
+		    "signing key to exempt the namespace",
 		    scope_describe(t->arena, scope));
 	if (t->source.source.known)
 		return err_set(diag, ERR_EXISTS,

@@ -238,8 +238,8 @@ const struct command command_cluster_crds = {
 	.summary = "Print the Kubernetes CustomResourceDefinitions",
 	.about =
 	    "Prints the definitions of ScalingTarget, Circuit, RuleSet and PolicyBundle for this "
-	    "version of Regent. The Helm chart installs the same definitions; use this command if you manage "
-	    "CRDs separately.",
+	    "version of Regent. The Helm chart installs the same definitions; use this command if "
+	    "you manage CRDs separately.",
 	.options = crds_table,
 	.run = crds_run,
 };
