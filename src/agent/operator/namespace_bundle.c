@@ -67,7 +67,6 @@ struct turn {
 	struct rule_parts delivered, kept; /* `kept` omits the deleted RuleSets. */
 	size_t n_edits;
 	bool needs_removal, may_delete;
-	bool needs_signature;
 };
 
 /* -- Namespaces ------------------------------------------------------------- */
@@ -292,7 +291,7 @@ pack(const struct turn *t, const struct rule_parts *parts, struct buf *out, stru
 	struct str manager = delivery_manager(t->source.from);
 	enum err e;
 
-	if (t->needs_signature)
+	if (t->state.needs_signature)
 		return err_set(diag, ERR_REFUSED,
 		    "the bundles of %s must be signed, and inline files count as unsigned: push a "
 		    "signed bundle with `regent bundle push`, or ask the administrator of the "
@@ -554,7 +553,6 @@ take_turn(struct namespace_bundle *b, struct value state)
 	struct turn t = { .b = b, .arena = arena_new() };
 
 	wire_namespace_status_read(state, &t.state);
-	t.needs_signature = wire_bool_or(state, "needs_signature", false);
 	row_active_read(t.state.active, &t.active);
 	row_document_read(t.state.source, &t.source);
 	t.is_own = str_eq_c(delivery_manager(t.source.from), b->op->manager);

@@ -260,6 +260,7 @@ describe_namespace(const struct status_read *s, struct value *ret, struct diag *
 	struct value archive, failures = failures_of(&s->failures, request->routing.namespace);
 	bool has_manual_version = is_manual(request, s->view, s->active.version) ||
 	    (state_rollout_in_progress(rollout) && is_manual(request, s->view, rollout->version));
+	bool needs_signature = signature_is_required(s->view, SCOPE_OF(request->routing), NULL);
 	enum err e = read_delivery(s->view, &s->source, request->arena, &archive, diag);
 
 	if (e != OK)
@@ -270,9 +271,7 @@ describe_namespace(const struct status_read *s, struct value *ret, struct diag *
 		.active = s->active.raw, .source = s->source.raw, .archive = archive,
 		.is_manual = value_bool(has_manual_version),
 		.is_removable = value_bool(agent_access_owns_bundle(request, s->view)),
-		.failures = failures));
-	*ret = value_object_with(request->arena, *ret, value_string_c("needs_signature"),
-	    value_bool(signature_is_required(s->view, SCOPE_OF(request->routing), NULL)));
+		.needs_signature = value_bool(needs_signature), .failures = failures));
 	return OK;
 }
 
