@@ -16,11 +16,9 @@ trip contains "2% errors\\r\\nin Köln" if {
 
 settings := {"timeout": "2s"}
 """,
-    "shop.rego": """package teams.shop
+    "admin.rego": """package rules.admin
 
 exempt contains "an administrator" if input.request.metadata.role == "admin"
-
-settings := {"timeout": "9s", "max_concurrency": 50}
 """,
     # This verdict admits the calls, but must neither undo `trip` nor overrule `exempt`.
     "verdict.rego": """package circuit_breaker
@@ -30,13 +28,18 @@ allow if input.metrics.error_rate < 0.1
 deny if not allow
 """,
 }
+TEAM_FILES = {
+    "shop.rego": 'package rules.shop\n\nsettings := {"timeout": "9s", "max_concurrency": 50}\n'
+}
 REASON = "2% errors  in Köln"
 
 
-def push(fleet, region, folder, files):
+def push(fleet, region, folder, files, *options):
     for name, source in files.items():
         write(str(folder), name, source)
-    return fleet.regent("bundle", "push", str(folder), "--region", region, "--create-region")
+    return fleet.regent(
+        "bundle", "push", str(folder), "--region", region, "--create-region", *options
+    )
 
 
 def request(agent, path, body=None):
@@ -61,7 +64,9 @@ def check(agent, role):
 @pytest.mark.parametrize("scope", ["fleet", "agent"])
 def test_callers_get_the_reason_the_exemption_and_the_settings(dev, tmp_path, scope):
     region = f"by-{scope}"
-    pushed = push(dev, region, tmp_path, FILES)
+    pushed = push(dev, region, tmp_path / "region", FILES)
+    assert pushed.code == OK, pushed
+    pushed = push(dev, region, tmp_path / "team", TEAM_FILES, "--namespace", "shop")
     assert pushed.code == OK, pushed
     for name in ("pay", "search"):
         spec = {"service": name, "scope": scope, "settings": {"open_duration": "10m"}}
@@ -100,12 +105,12 @@ def test_callers_get_the_reason_the_exemption_and_the_settings(dev, tmp_path, sc
     def explained():
         return dev.regent("explain", "circuit", f"{region}/shop/circuit/pay").out
 
-    wait_until(lambda: "(errors.rego:3)" in explained(), 60, explained)
-    assert 'settings: {"timeout":"2s"} (errors.rego:8)' in explained()
+    wait_until(lambda: f"({region}: errors.rego:3)" in explained(), 60, explained)
+    assert f'settings: {{"timeout":"2s"}} ({region}: errors.rego:8)' in explained()
     if scope != "agent":  # Only the controllers record the first cause of an incident.
         assert re.search(r"(?m)^Cause: .*2% errors", explained()), explained()
-    pushed = push(dev, region, tmp_path, FILES)
-    assert re.search(r"settings .*shop.rego:5 +2 ", pushed.out + pushed.err), pushed
+    pushed = push(dev, region, tmp_path / "team", TEAM_FILES, "--namespace", "shop")
+    assert re.search(r"settings .*shop.rego:3 +2 ", pushed.out + pushed.err), pushed
 
 
 @pytest.mark.parametrize("package", ["rules.calls", 'teams["my-shop"]'])

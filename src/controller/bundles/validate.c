@@ -248,8 +248,8 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 		validation_fail_diag(validation, &diag);
 		return false;
 	}
-	validation->scales = has_rules || rego_policy_has_path(policy, bundle->scaling);
-	validation->breaks = has_rules || rego_policy_has_path(policy, bundle->circuit);
+	validation->scales = has_rules || policy_defines_entry(policy, bundle->scaling);
+	validation->breaks = has_rules || policy_defines_entry(policy, bundle->circuit);
 	return true;
 }
 
@@ -425,14 +425,14 @@ compare_entry_points(struct validation *validation, const struct bundle *bundle,
 	validation->breaks |= has_rules || circuit != NULL;
 	if (policy_layer(outer, LEVEL_GLOBAL)->error != NULL)
 		return;
-	if (scaling != NULL && rego_policy_has_path(policy, bundle->scaling))
+	if (scaling != NULL && policy_defines_entry(policy, bundle->scaling))
 		note_replacement(validation, bundle->scaling, scaling->scaling);
-	if (circuit != NULL && rego_policy_has_path(policy, bundle->circuit)) {
+	if (circuit != NULL && policy_defines_entry(policy, bundle->circuit)) {
 		note_replacement(validation, bundle->circuit, circuit->circuit);
 		is_request_noted = strcmp(bundle->request, bundle->circuit) == 0 &&
 		    strcmp(circuit->request, circuit->circuit) == 0;
 	}
-	if (request != NULL && !is_request_noted && rego_policy_has_path(policy, bundle->request))
+	if (request != NULL && !is_request_noted && policy_defines_entry(policy, bundle->request))
 		note_replacement(validation, bundle->request, request->request);
 }
 

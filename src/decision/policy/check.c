@@ -512,16 +512,16 @@ check_entries(struct bundle_check *c, const struct bundle *bundle)
 	struct analysis *a = &c->analysis;
 	const struct entry *scaling = &c->entries[ENTRY_SCALING];
 	const struct entry *circuit = &c->entries[ENTRY_CIRCUIT];
-	/* A bundle of settings alone configures the default behavior. */
-	bool has_only_settings = a->definitions.n == 0 &&
-	    value_defined(wire_get(a->data, "regent"));
+	/* Settings alone configure the default behavior, and `deny` alone guards rollouts. */
+	bool only_configures = rego_policy_has_path(a->rego, POLICY_ROLLOUT ".deny") ||
+	    (a->definitions.n == 0 && value_defined(wire_get(a->data, "regent")));
 	/* The deletion of a RuleSet may leave only helpers, or nothing (agent/operator). */
 	bool may_lack_entry = a->options.may_be_foreign ||
 	    wire_bool_or(wire_get(bundle->manifest, "metadata"), "is_remainder", false);
 
 	check_entry_decides(c, scaling, "scaling");
 	check_entry_decides(c, circuit, "circuit");
-	if (may_lack_entry || has_only_settings || c->has_rules || scaling->node != NULL ||
+	if (may_lack_entry || only_configures || c->has_rules || scaling->node != NULL ||
 	    circuit->node != NULL)
 		return;
 	analysis_refuse(a,

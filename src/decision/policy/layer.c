@@ -124,6 +124,22 @@ has_rule(const struct layer *layer, const char *circuit, const char *rule)
 	return has;
 }
 
+bool
+policy_defines_entry(const struct rego_policy *rego, const char *entry)
+{
+	const size_t len = strlen(entry);
+
+	for (size_t i = 0; i < rego_policy_n_rules(rego); i++) {
+		struct rego_rule_info rule = rego_policy_rule(rego, i);
+		bool is_below = strncmp(rule.path, entry, len) == 0 &&
+		    (rule.path[len] == '.' || rule.path[len] == '[');
+
+		if (is_below && strlen(rule.package) <= len)
+			return true;
+	}
+	return false;
+}
+
 static void
 find_size_rules(struct layer *layer, const char *scaling)
 {
@@ -169,8 +185,8 @@ layer_prepare(struct layer *layer, const char *scaling, const char *circuit,
 		    errors);
 		buf_fini(&text);
 	}
-	layer->has_scaling = rego_policy_has_path(layer->info.rego, scaling);
-	layer->has_circuit = rego_policy_has_path(layer->info.rego, circuit);
+	layer->has_scaling = policy_defines_entry(layer->info.rego, scaling);
+	layer->has_circuit = policy_defines_entry(layer->info.rego, circuit);
 	find_size_rules(layer, scaling);
 	layer->rules = circuit_rules_analyze(layer->info.rego, circuit);
 	layer->has_settings = has_rule(layer, circuit, "settings");
@@ -243,7 +259,7 @@ compile_modules(struct layer *layer, const struct bundle *bundle, struct rego_er
 	if (e != OK)
 		return ERR_SYNTAX;
 	layer->has_circuit |= is_in_data(info->data, info->circuit);
-	layer->has_request = rego_policy_has_path(info->rego, info->request);
+	layer->has_request = policy_defines_entry(info->rego, info->request);
 	/* Precomputing can take a second, and may copy or index a shared document. Each of hundreds
 	 * of namespaces could otherwise spend that much of the others' time and memory. */
 	if (scope_level(info->scope) != LEVEL_NAMESPACE)

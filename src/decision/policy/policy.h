@@ -86,6 +86,10 @@ struct policy_layer {
 /* Returns the layer of a level, or NULL. `policy` may be NULL. */
 const struct policy_layer *policy_layer(const struct policy *policy, enum scope_level level);
 
+/* Returns true if the package `entry` has a rule. One below it, such as scaling.helpers, does not
+ * count. */
+bool policy_defines_entry(const struct rego_policy *rego, const char *entry);
+
 /* Entry points do not combine. These return the region's layer if it defines the package or has
  * an error, or else that of "*" on the same terms, or else NULL. `policy` may be NULL. */
 const struct policy_layer *policy_scaling_layer(const struct policy *policy);

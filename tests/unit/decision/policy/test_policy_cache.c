@@ -139,6 +139,10 @@ TEST(entry_point_comes_from_the_region_or_else_from_the_company)
 	assert_string_equal(policy_scaling_layer(policy)->name, "us");
 	assert_null(policy_circuit_layer(policy));
 	policy_free(policy);
+	push(&c, "us", "package scaling.helpers\ndesired_replicas := 2");
+	policy = get(&c, "us/shop");
+	assert_string_equal(policy_scaling_layer(policy)->name, "*");
+	policy_free(policy);
 	cluster_fini(&c);
 }
 
