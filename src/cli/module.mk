@@ -30,8 +30,7 @@ regent_SOURCES = \
 	src/cli/admin/resource.c \
 	src/cli/admin/resource.h \
 	src/cli/admin/roles.c \
-	src/cli/admin/scope_options.c \
-	src/cli/admin/scope_options.h \
+	src/cli/admin/rollout.c \
 	src/cli/admin/signing_keys.c \
 	src/cli/admin/status.c \
 	src/cli/admin/targets.c \
@@ -57,6 +56,8 @@ regent_SOURCES = \
 	src/cli/client/kubectl.c \
 	src/cli/client/kubectl.h \
 	src/cli/client/output.c \
+	src/cli/client/scope_options.c \
+	src/cli/client/scope_options.h \
 	src/cli/client/token.c \
 	src/cli/client/token.h \
 	src/cli/command.def \
@@ -154,7 +155,6 @@ regent_SOURCES = \
 	src/cli/report/command.c \
 	src/cli/report/render.c \
 	src/cli/report/render.h \
-	src/cli/rollout/commands.c \
 	src/cli/rollout/evidence.c \
 	src/cli/rollout/evidence.h \
 	src/cli/rollout/flags.c \

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/text_diff.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "cli/backtest/replay.h"
 #include "api/row/row.h"
 

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "cli/admin/resource.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 
 enum {
 	NAMESPACES_IN_FULL_MAX = 10, /* With more, the table has only their active versions. */

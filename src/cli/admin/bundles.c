@@ -4,7 +4,7 @@
 
 #include "api/row/row.h"
 #include "cli/admin/resource.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "opa/bundle/bundle.h"
 
 /* clang-format off */

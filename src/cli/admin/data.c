@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "cli/admin/confirm.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 
 enum { DOCUMENT_BYTES_MAX = 1 << 20 };
 
@@ -308,7 +308,9 @@ DATA(data_source_set, "data source set", "PATH URL", 2, "Poll a URL for a data d
     "shows the error. data put or data delete on the same path stops the polling.",
     pull_table);
 DATA(data_list, "data list", "", 0, "List data documents",
-    "Lists the documents of a region and of its namespaces, or without --region those of all scopes. With --namespace, it also lists the documents of outer scopes under shared/, which the namespace's bundle can read.",
+    "Lists the documents of a region and of its namespaces, or without --region those of all "
+    "scopes. With --namespace, it also lists the documents of outer scopes under shared/, "
+    "which the namespace's bundle can read.",
     list_table);
 DATA(data_show, "data show", "PATH", 1, "Show a data document", NULL, show_table);
 DATA(data_delete, "data delete", "PATH", 1, "Delete a data document",

@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 
 #include "cli/admin/resource.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"
 

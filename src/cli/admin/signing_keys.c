@@ -1,7 +1,7 @@
 /* regent auth signing-key: manage the public keys that controllers use to verify
  * bundle signatures. */
 #include "cli/admin/resource.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 
 enum { PEM_BYTES_MAX = 8 << 10 };
 

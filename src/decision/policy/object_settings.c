@@ -37,7 +37,7 @@ policy_check_test_spec(struct arena *arena, enum row_object kind, struct value s
 /* Each bundle has a setting layer for each of an object's keys. */
 enum { BUNDLE_SETTING_LAYERS = SCOPE_LEVELS * SETTING_LAYERS };
 
-/* Looks up the setting layers of an object's bundles, the outermost first. Missing ones are NULL. */
+/* Looks up the setting layers of an object's bundles, outermost first. Missing ones are NULL. */
 static void
 layers_get(const struct object *object, enum row_object kind,
     const struct setting_layer *layers[BUNDLE_SETTING_LAYERS])

@@ -160,8 +160,8 @@ bool policy_has_circuits(const struct policy *policy);
  * defined. `policy` may be NULL. */
 bool policy_has_verdict(const struct policy *policy);
 /* Finds an `exempt` rule that matches a request, in the layers from `least_level` outward, and sets
- * *ret_reason to its reason in `arena`, or to NULL. Each layer supplies its own data. A package with
- * any failing rule for circuits exempts nothing. Without a match, returns the error of such a
+ * *ret_reason to its reason in `arena`, or to NULL. Each layer supplies its own data. A package
+ * with any failing rule for circuits exempts nothing. Without a match, returns the error of such a
  * package. `policy` may be NULL. */
 MUST_CHECK enum err policy_find_exemption(const struct policy *policy, enum scope_level least_level,
     const struct rego_eval *eval, struct arena *arena, const char **ret_reason, struct diag *diag);

@@ -11,7 +11,7 @@
  * 1. Each definition is evaluated on its own, so that every result has a file and a line.
  * 2. A package that fails gives no result, and does not affect the results of other packages.
  * 3. The results do not depend on the order of the files.
- * 4. A rule reads only the data of its own layer, and equal package names of two layers never meet. */
+ * 4. A rule reads only the data of its own layer. Equal package names in two layers never meet. */
 #pragma once
 
 #include "base/scope.h"
@@ -21,8 +21,9 @@ enum {
 	RULES_MAX = 4096, /* Definitions in one bundle. */
 	RULE_REASON_MAX = 120, /* Bytes of a reason. A longer one is cut, and ends in "...". */
 	RULE_REASONS_MAX = 4, /* Reasons of one definition for one object. The strictest stay. */
-	/* The packages of a region, or of "*", together get the fuel of this many evaluations, which
-	 * takes about two seconds. Those of a namespace get that of one, since others wait for them. */
+	/* The packages of a region, or of "*", together get the fuel of this many evaluations,
+	 * which takes about two seconds. Those of a namespace get that of one, since other teams
+	 * wait for them. */
 	RULE_FUEL_SHARES = 10,
 };
 

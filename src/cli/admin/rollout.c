@@ -1,7 +1,7 @@
 /* regent rollout: start, inspect and control progressive rollouts (replay,
  * shadow, canary) of a bundle version. */
 #include "cli/admin/confirm.h"
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "cli/rollout/summary.h"
 #include "cli/rollout/wait.h"
 #include "cli/core/unknown_value.h"

@@ -1,5 +1,5 @@
 /* Validates --region and --namespace, and turns them into the arguments of a request. */
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 
 struct scope
 scope_from_options(const char *region, const char *space)
@@ -23,8 +23,8 @@ scope_options_check(const struct command *command, const char *region, const cha
 		    "--namespace needs --region, because a namespace belongs to one region");
 	if (strcmp(region, "*") == 0)
 		return command_usage(command,
-		    "--namespace cannot be combined with --region '*': name the namespace's region, "
-		    "or omit --namespace to select all regions");
+		    "--namespace cannot be combined with --region '*': name the namespace's "
+		    "region, or omit --namespace to select all regions");
 	return EXIT_OK;
 }
 
