@@ -135,6 +135,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/internal.h \
 	src/controller/handlers/membership.c \
 	src/controller/handlers/regions.c \
+	src/controller/handlers/replay.c \
 	src/controller/handlers/resources.c \
 	src/controller/handlers/revocations.c \
 	src/controller/handlers/roles.c \
@@ -173,6 +174,11 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/notify/notifier.h \
 	src/controller/notify/outbox.c \
 	src/controller/notify/outbox.h \
+	src/controller/replay/backtest.c \
+	src/controller/replay/exact.c \
+	src/controller/replay/process.c \
+	src/controller/replay/process.h \
+	src/controller/replay/replay.h \
 	src/controller/replica/admission.c \
 	src/controller/replica/admission.h \
 	src/controller/replica/audit_export.c \

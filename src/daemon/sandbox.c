@@ -14,6 +14,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -23,6 +24,7 @@
 #include "daemon/confinement.h"
 
 enum { STATUS_EXEC_FAILED = 127 }; /* As in the shell and the dynamic linker. */
+enum { CANCEL_POLL_MS = 100 };
 
 /* Sanitizers reserve too much address space for RLIMIT_AS to work. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -106,6 +108,7 @@ run_confined(sandbox_fn *fn, void *data, const char *readable_dir)
 	limit_memory();
 	confine_process(readable_dir);
 	fn(data, &out);
+	close(STDIN_FILENO); /* A parent that is still sending would not read the output. */
 	sandbox_flush(&out);
 	_exit(0);
 }
@@ -145,6 +148,16 @@ sandbox_serve(const char *name, sandbox_fn *fn)
 	run_confined(fn, &input, tz_database_dir());
 }
 
+void
+sandbox_serve_stream(const char *name, sandbox_fn *fn)
+{
+	if (strcmp(program_invocation_name, name) != 0)
+		return;
+	IGNORE_RESULT(prctl(PR_SET_NAME, name));
+	mem_tune_for_daemon();
+	run_confined(fn, NULL, tz_database_dir());
+}
+
 /* Parent */
 
 /* Forks a child with `input_fd` as its standard input and a pipe to the parent
@@ -158,6 +171,8 @@ fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits, int inp
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return err_set(diag, ERR_IO, "cannot create the sandbox pipe: %s", strerror(errno));
 	*sandbox = (struct sandbox){ .fd = fds[0],
+		.stream_fd = -1,
+		.cancel = limits->cancel,
 		.pid = fork(),
 		.deadline_ns = clock_mono_ns() + (int64_t)limits->wall_ms * NS_PER_MS };
 	if (sandbox->pid == 0) {
@@ -207,6 +222,26 @@ sandbox_exec(struct sandbox *sandbox, const char *name, struct str input,
 	return e;
 }
 
+enum err
+sandbox_exec_stream(struct sandbox *sandbox, const char *name, const struct sandbox_limits *limits,
+    struct diag *diag)
+{
+	int fds[2];
+	enum err e;
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) != 0)
+		return err_errno(diag, "cannot create the sandbox's input");
+	e = fork_child(sandbox, limits, fds[0], diag);
+	if (e == OK && sandbox->pid == 0)
+		exec_self(name);
+	close(fds[0]);
+	if (e == OK)
+		sandbox->stream_fd = fds[1];
+	else
+		close(fds[1]);
+	return e;
+}
+
 bool
 sandbox_is_running(const struct sandbox *sandbox)
 {
@@ -215,20 +250,39 @@ sandbox_is_running(const struct sandbox *sandbox)
 	return poll(&from, 1, 0) <= 0 && clock_mono_ns() < sandbox->deadline_ns;
 }
 
-/* Waits for output or its end. Returns false at the deadline, which the child's own timer
+/* Waits until `fd` is ready or closed. Returns false at the deadline, which the child's own timer
  * cannot enforce while the child is stopped. */
 static bool
-wait_readable(const struct sandbox *sandbox)
+wait_for(const struct sandbox *sandbox, int fd, short events)
 {
-	struct pollfd from = { .fd = sandbox->fd, .events = POLLIN };
-	int n;
+	struct pollfd wanted = { .fd = fd, .events = events };
 
-	do {
-		int64_t left_ms = (sandbox->deadline_ns - clock_mono_ns()) / NS_PER_MS;
+	while (sandbox->cancel == NULL || !atomic_load(sandbox->cancel)) {
+		int64_t left_ms = MAX((sandbox->deadline_ns - clock_mono_ns()) / NS_PER_MS, 0);
+		int64_t wait_ms = sandbox->cancel == NULL ? left_ms : MIN(left_ms, CANCEL_POLL_MS);
+		int n = poll(&wanted, 1, (int)wait_ms);
 
-		n = poll(&from, 1, (int)MAX(left_ms, 0));
-	} while (n < 0 && errno == EINTR);
-	return n != 0;
+		if (n > 0 || (n < 0 && errno != EINTR))
+			return true;
+		if (n == 0 && wait_ms == left_ms)
+			break;
+	}
+	return false;
+}
+
+bool
+sandbox_send(struct sandbox *sandbox, struct str bytes)
+{
+	while (bytes.len != 0 && wait_for(sandbox, sandbox->stream_fd, POLLOUT)) {
+		ssize_t n = send(sandbox->stream_fd, bytes.p, bytes.len,
+		    MSG_NOSIGNAL | MSG_DONTWAIT);
+
+		if (n < 0 && errno != EINTR && errno != EAGAIN)
+			break;
+		if (n > 0)
+			bytes = str_from(bytes.p + n, bytes.len - (size_t)n);
+	}
+	return bytes.len == 0;
 }
 
 enum sandbox_result
@@ -237,7 +291,9 @@ sandbox_wait(struct sandbox *sandbox, struct buf *output)
 	bool in_time;
 	int status = 0;
 
-	while ((in_time = wait_readable(sandbox))) {
+	if (sandbox->stream_fd >= 0)
+		close(sandbox->stream_fd);
+	while ((in_time = wait_for(sandbox, sandbox->fd, POLLIN))) {
 		ssize_t n;
 
 		buf_reserve(output, BUFSIZ);

@@ -6,6 +6,7 @@
  * functions block. */
 #pragma once
 
+#include <stdatomic.h>
 #include <sys/types.h>
 
 #include "base/base.h"
@@ -21,11 +22,15 @@ enum { SANDBOX_NICE_BACKGROUND = 3 };
 struct sandbox_limits {
 	unsigned wall_ms, cpu_s;
 	int nice; /* Added to the scheduling niceness. */
+	/* If another thread sets it, the wall-clock time is over at once. May be NULL. */
+	const atomic_bool *cancel;
 };
 
 struct sandbox {
 	pid_t pid;
 	int fd;
+	int stream_fd; /* -1 unless sandbox_exec_stream() has started the child. */
+	const atomic_bool *cancel;
 	int64_t deadline_ns; /* monotonic */
 };
 
@@ -51,6 +56,14 @@ MUST_CHECK enum err sandbox_exec(struct sandbox *sandbox, const char *name, stru
 /* If sandbox_exec() started this process as `name`, calls `fn` with a pointer to
  * the input's `struct str`, and exits. Call it before anything else runs. */
 void sandbox_serve(const char *name, sandbox_fn *fn);
+/* Works like sandbox_exec(), for an input that is too large for memory. The child
+ * reads from its standard input what sandbox_send() writes, until sandbox_wait(). */
+MUST_CHECK enum err sandbox_exec_stream(struct sandbox *sandbox, const char *name,
+    const struct sandbox_limits *limits, struct diag *diag);
+/* Works like sandbox_serve(), for sandbox_exec_stream(). `fn` gets NULL as its data. */
+void sandbox_serve_stream(const char *name, sandbox_fn *fn);
+/* Waits until the child has accepted `bytes`. Returns false if it reads no more or is overdue. */
+bool sandbox_send(struct sandbox *sandbox, struct str bytes);
 /* Works like sandbox_exec(), but calls `fn` on a copy-on-write snapshot of the
  * caller's memory, keys included, and lets it read files. Use it only for
  * policies that have passed validation. */

@@ -13,6 +13,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/change_log.h \
 	src/decision/backtest/internal.h \
 	src/decision/backtest/pipeline_builtin.c \
+	src/decision/backtest/result.c \
+	src/decision/backtest/result.h \
 	src/decision/backtest/verdict.c \
 	src/decision/breaker/answers.c \
 	src/decision/breaker/answers.h \

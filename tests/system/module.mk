@@ -41,6 +41,7 @@ system_tests = \
 	tests/system/test_health.py \
 	tests/system/test_held_changes.py \
 	tests/system/test_history.py \
+	tests/system/test_layers_replay.py \
 	tests/system/test_hooks.py \
 	tests/system/test_https_auth.py \
 	tests/system/test_intents.py \

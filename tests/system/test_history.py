@@ -146,7 +146,7 @@ def test_member_stores_the_documents_that_its_shutdown_left(make_fleet, tmp_path
     fleet.regent_json("target", "put", WEB, "-", stdin=SPEC)
     member = fleet.followers()[0]
     folder = pathlib.Path(member.folder, "history/named")
-    wait_until(lambda: len(list(folder.glob("?" * 64))) == 2, 60, "both blobs are stored")
+    wait_until(lambda: len(list(folder.glob("?" * 64))) == 3, 60, "all blobs are stored")
     member.stop()
     blobs = {path: path.read_bytes() for path in folder.glob("?" * 64)}
     for path in blobs:

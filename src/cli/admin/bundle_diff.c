@@ -120,8 +120,9 @@ run_bundle_diff(const struct call *call)
 		return code;
 	write_all(call, before, from, after, to, &out);
 	if (out.len != 0)
-		replayed = replay_version(&options->client, call->arena, options->region, from,
-		    arena_printf(call->arena, "%" PRIu64, to), &backtest_text);
+		replayed = replay_version(&options->client, call->arena, options->region,
+		    options->space, from, arena_printf(call->arena, "%" PRIu64, to),
+		    &backtest_text);
 	if (options->client.json)
 		show_value(&options->client,
 		    OBJECT(call->arena, { "from", wire_u64(call->arena, from) },

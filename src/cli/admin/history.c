@@ -2,6 +2,7 @@
  * table, JSON, CSV or SVG. */
 #include <math.h>
 
+#include "api/catalog.h"
 #include "cli/core/chart.h"
 #include "cli/client/client.h"
 #include "cli/explain/explain.h"
@@ -45,7 +46,7 @@ static const struct show_column target_columns[] = {
 	{ "AFTER", "after", false },
 	{ "PROPOSED", "proposed", false },
 	{ "OBSERVED", "observed", false },
-	{ "VERSION", "version", false },
+	{ "BUNDLES", "bundles", false },
 	{ "REASON", "reason", false },
 	{ NULL, NULL, false },
 };
@@ -53,7 +54,7 @@ static const struct show_column circuit_columns[] = {
 	{ "TIME", "time", true },
 	{ "BEFORE", "before", false },
 	{ "AFTER", "after", false },
-	{ "VERSION", "version", false },
+	{ "BUNDLES", "bundles", false },
 	{ "REASON", "reason", false },
 	{ NULL, NULL, false },
 };
@@ -75,7 +76,7 @@ to_table_row(struct arena *arena, struct value row)
 	    { "after", value_defined(after) ? after : decision.before },
 	    { "proposed", decision.proposed },
 	    { "observed", status.observed == 0 ? VALUE_UNDEF : wire_u64(arena, status.observed) },
-	    { "version", wire_u64(arena, decision.version) },
+	    { "bundles", row_text(str_from_c(layers_summary(arena, decision.layers))) },
 	    { "reason", row_text(decision.reason) });
 }
 

@@ -1,16 +1,16 @@
-/* regent policy replay --exact: deterministic replay. Re-evaluates recorded decisions
- * from their recorded inputs and verifies that the results are identical, or
- * reports the first step that differs. This file also defines the `replay`
- * command. */
+/* regent policy replay --exact: deterministic replay. A controller re-evaluates recorded
+ * decisions from their recorded inputs and layers. The command verifies that the results
+ * are identical, or reports the first step that differs. This file also defines the
+ * `replay` command. */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "cli/admin/scope_options.h"
 #include "cli/backtest/replay.h"
-#include "api/row/row.h"
 
 enum {
-	POLICIES_MAX = 32, /* size of the LRU cache of compiled policies */
 	MISMATCHES_MAX = 20, /* mismatches that are listed */
+	REPLAY_TIMEOUT_S = 600, /* a whole backtest is one request */
 };
 
 static const char *const replay_outputs[] = { "text", "html", NULL };
@@ -28,7 +28,7 @@ static const struct option replay_table[] = {
 	    replay_outputs },
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
 	    "Replay this period, such as 30m or 7d (default 24h)", NULL },
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region", NULL },
+	SCOPE_OPTIONS(struct replay_options, "Select this region, or * for all"),
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY", "Select only this target or circuit", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
@@ -41,248 +41,123 @@ static const struct replay_options defaults = {
 	.since_ns = 24 * 3600 * NS_PER_S,
 };
 
-/* Cache entry: a bundle compiled with one data.external snapshot. */
-struct cached_policy {
-	char name[2 * SHA256_HEX_SIZE]; /* both digests */
-	struct policy *policy; /* NULL if there was no bundle or it failed to load */
-	struct diag error; /* cause of a load failure */
-	uint64_t used; /* LRU stamp; higher is more recent */
-};
-
 struct replay {
 	const struct call *call;
 	struct client *client;
-	struct cached_policy policies[POLICIES_MAX];
 	uint64_t n, differ, other_versions, unknown; /* decision counts */
 	VEC(struct value) mismatches; /* the first mismatches */
 	char last_error[DIAG_TEXT_MAX]; /* the last reason why a decision could not be replayed */
 };
 
-/* -- Policies ------------------------------------------------------------- */
-
-enum exit_code
-replay_download(struct client *client, struct arena *arena, struct str region, struct str digest,
-    uint64_t version, struct buf *ret, struct diag *error)
-{
-	struct client_response response = { .body = STR("") };
-	int64_t size = 0;
-	enum exit_code code;
-
-	do {
-		code = client_send_request(client, "history blob",
-		    OBJECT(arena, { "region", value_string(region) },
-			{ "digest", row_text(digest) },
-			{ "version", version == 0 ? VALUE_UNDEF : wire_u64(arena, version) },
-			{ "offset", wire_u64(arena, ret->len) }),
-		    STR(""));
-		if (code == EXIT_OK)
-			code = client_receive_response(client, false, &response);
-		if (code != EXIT_OK)
-			return code;
-		if (response.code != OK) {
-			err_set(error, response.code, "cannot fetch the bundle or data: %s",
-			    response.text);
-			return EXIT_NOTFOUND;
-		}
-		buf_add_str(ret, response.body);
-		if (!value_to_int64(response.result, &size))
-			size = 0;
-	} while (response.body.len != 0 && (int64_t)ret->len < size);
-	return EXIT_OK;
-}
-
-enum err
-replay_compile(struct arena *arena, struct str archive, struct str documents, struct policy **ret,
-    struct diag *diag)
-{
-	struct rego_errors errors = { .arena = arena };
-	struct value external = VALUE_UNDEF;
-	struct bundle bundle;
-	enum err e = bundle_read_archive(arena, archive, &bundle, diag);
-
-	if (e == OK && documents.len != 0)
-		e = value_from_json(arena, documents, &json_limits_default, &external, diag);
-	if (e != OK)
-		return e;
-	if (value_defined(external))
-		bundle = bundle_with_external(arena, &bundle, external);
-	e = policy_new(&bundle, ret, &errors, diag);
-	if (e == ERR_SYNTAX && errors.list.n != 0)
-		return err_at(diag, e, errors.list.items[0].loc.file, errors.list.items[0].loc.row,
-		    0, "%s", errors.list.items[0].text);
-	return e;
-}
-
-static void
-load_policy(struct replay *replay, const struct row_decision *decision, struct cached_policy *ret)
-{
-	struct buf archive = { 0 }, documents = { 0 };
-	struct arena *arena = arena_new();
-	struct str region = decision->key;
-	struct diag diag = { 0 };
-	enum exit_code code = EXIT_OK;
-
-	region.len = (size_t)MAX(str_find(region, STR("/"), 0), (ptrdiff_t)0);
-	client_set_arena(replay->client, arena);
-	if (decision->sha256.len != 0)
-		code = replay_download(replay->client, arena, region, decision->sha256, 0, &archive,
-		    &ret->error);
-	if (code == EXIT_OK && decision->external.len != 0)
-		code = replay_download(replay->client, arena, region, decision->external, 0,
-		    &documents, &ret->error);
-	if (code == EXIT_OK && archive.len != 0 &&
-	    replay_compile(arena, buf_str(&archive), buf_str(&documents), &ret->policy, &diag) !=
-		OK)
-		err_set(&ret->error, diag.code, "cannot compile the bundle: %s", diag.text);
-	buf_fini(&archive);
-	buf_fini(&documents);
-	arena_free(arena);
-}
-
-static const struct cached_policy *
-get_policy(struct replay *replay, const struct row_decision *decision)
-{
-	struct cached_policy *found = &replay->policies[0];
-	char name[2 * SHA256_HEX_SIZE];
-
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT "/" STR_FMT,
-	    (int)MIN(decision->sha256.len, (size_t)SHA256_HEX_SIZE - 1), decision->sha256.p,
-	    (int)MIN(decision->external.len, (size_t)SHA256_HEX_SIZE - 1), decision->external.p));
-	for (size_t i = 0; i < POLICIES_MAX; i++) {
-		struct cached_policy *policy = &replay->policies[i];
-
-		if (policy->used != 0 && strcmp(policy->name, name) == 0) {
-			policy->used = replay->n + 1;
-			return policy;
-		}
-		if (policy->used < found->used)
-			found = policy;
-	}
-	policy_free(found->policy);
-	*found = (struct cached_policy){ .used = replay->n + 1 };
-	memcpy(found->name, name, sizeof(name));
-	load_policy(replay, decision, found);
-	return found;
-}
-
 /* -- Decisions ------------------------------------------------------------ */
 
-static void
-record_mismatch(struct replay *replay, const struct row_decision *decision,
-    const struct pipeline_replay_result *result)
+#define OUTCOME(FIELD) \
+	FIELD(key, STR, REQUIRED, "the object's key") \
+	FIELD(revision, U64, REQUIRED, "of the decision") \
+	FIELD(time, I64, REQUIRED, "commit time") \
+	FIELD(error, STR, OPTIONAL, "why it cannot be replayed") \
+	FIELD(incomplete, BOOL, OPTIONAL, "another member may be able to replay it") \
+	FIELD(difference, STR, OPTIONAL, "the first step that differs") \
+	FIELD(decided_by, STR, OPTIONAL, "Regent version that made the decision") \
+	FIELD(replayed_by, STR, OPTIONAL, "Regent version that replayed it")
+WIRE_STRUCT(outcome, OUTCOME)
+
+static struct outcome
+read_outcome(struct value row)
 {
+	struct outcome outcome;
+
+	outcome_read(row, &outcome);
+	return outcome;
+}
+
+static void
+count_outcome(struct replay *replay, struct value row)
+{
+	const struct outcome outcome = read_outcome(row);
 	struct arena *arena = replay->call->arena;
-	bool other = !str_eq_c(result->program, REGENT_VERSION);
 
-	replay->other_versions += other;
-	replay->differ += !other;
-	if (replay->mismatches.n >= MISMATCHES_MAX)
-		return;
-	avec_push(arena, &replay->mismatches,
-	    value_copy(arena,
-		OBJECT(arena, { "key", value_string(decision->key) },
-		    { "revision", wire_u64(arena, decision->revision) },
-		    { "time", value_int(decision->time) },
-		    { "difference", value_string_c(result->difference) },
-		    { "decided_by", value_string(result->program) },
-		    { "replayed_by", value_string_c(REGENT_VERSION) })));
-}
-
-static void
-replay_one(struct replay *replay, struct value row)
-{
-	struct arena *arena = arena_new();
-	struct row_decision decision;
-	const struct cached_policy *policy;
-	struct pipeline_replay_result result;
-	struct row_history_entry entry;
-	struct diag diag = { 0 };
-
-	row_history_entry_read(row, &entry);
-	row_decision_read(entry.decision, &decision);
-	policy = get_policy(replay, &decision);
 	replay->n++;
-	if (policy->error.code != OK)
-		diag = policy->error;
-	else if (pipeline_replay(policy->policy, row, arena, &result, &diag) == OK &&
-	    result.difference != NULL)
-		record_mismatch(replay, &decision, &result);
-	if (diag.code != OK) {
+	if (outcome.error.len != 0) {
 		replay->unknown++;
-		memcpy(replay->last_error, diag.text, sizeof(replay->last_error));
+		IGNORE_RESULT(snprintf(replay->last_error, sizeof(replay->last_error), STR_FMT,
+		    STR_ARG(outcome.error)));
 	}
-	arena_free(arena);
+	if (outcome.difference.len == 0)
+		return;
+	if (str_eq(outcome.decided_by, outcome.replayed_by))
+		replay->differ++;
+	else
+		replay->other_versions++;
+	if (replay->mismatches.n < MISMATCHES_MAX)
+		avec_push(arena, &replay->mismatches, value_copy(arena, row));
 }
 
-enum exit_code
-replay_pages(struct client *client, struct arena *next_arena, const char *command,
-    struct value args, replay_page_fn *on_page, void *data)
+/* Handles one page, which may be an error response. Anything but EXIT_OK stops
+ * the iteration. */
+typedef enum exit_code page_fn(void *data, const struct client_response *response);
+
+/* Calls `handle` for each page of outcomes. `period` has the arguments that select the time. */
+static enum exit_code
+read_pages(struct replay *replay, struct value period, page_fn *handle, void *data)
 {
+	const struct replay_options *options = replay->call->options;
 	struct client_response response = { .next = STR("") };
 	struct buf cursor = { 0 };
 	enum exit_code code;
 
 	do {
 		struct arena *arena = arena_new();
-		struct value from = cursor.len == 0 ? VALUE_UNDEF : value_string(buf_str(&cursor));
+		struct value args = OBJECT(arena, { "region", wire_text_c(options->region) },
+		    { "namespace", wire_text_c(options->space) },
+		    { "target", wire_text_c(options->target) },
+		    { "cursor", row_text(buf_str(&cursor)) });
 
-		client_set_arena(client, arena);
-		code = client_send_request(client, command,
-		    value_merge(arena, args, OBJECT(arena, { "cursor", from })), STR(""));
+		client_set_arena(replay->client, arena);
+		code = client_send_request(replay->client, "history replay",
+		    value_merge(arena, period, args), STR(""));
 		if (code == EXIT_OK)
-			code = client_receive_response(client, false, &response);
+			code = client_receive_response(replay->client, false, &response);
 		buf_clear(&cursor);
 		if (code == EXIT_OK) {
 			buf_add_str(&cursor, response.next);
-			code = on_page(data, &response); /* may send further requests */
+			code = handle(data, &response); /* may send further requests */
 		}
 		arena_free(arena);
 	} while (code == EXIT_OK && cursor.len != 0);
-	client_set_arena(client, next_arena);
+	client_set_arena(replay->client, replay->call->arena);
 	buf_fini(&cursor);
 	return code;
 }
 
-/* Consecutive decisions without input recordings. The member received them in a
- * snapshot after downtime; a member that was up has the recordings. */
-struct unrecorded {
+/* Consecutive decisions whose inputs or documents the member lacks, as after its
+ * downtime. A member that was up has them. */
+struct incomplete {
 	struct replay *replay;
 	const struct value *rows;
 	size_t n;
-	bool *found; /* per row: a recording was found */
+	bool *found; /* per row: another member has replayed it */
 };
 
-/* Reads a history entry's decision. Returns true if the entry has an input
- * recording. */
-static bool
-read_decision(struct value row, struct row_decision *ret)
-{
-	struct row_history_entry entry;
-
-	row_history_entry_read(row, &entry);
-	row_decision_read(entry.decision, ret);
-	return value_defined(entry.recorded_inputs);
-}
-
-/* Replays the decisions for which another member returned a recording. Error
- * responses are ignored. */
+/* Counts the decisions that another member has replayed. Error responses are ignored. */
 static enum exit_code
-on_recordings_page(void *data, const struct client_response *response)
+on_other_page(void *data, const struct client_response *response)
 {
-	struct unrecorded *batch = data;
+	struct incomplete *batch = data;
 
 	for (uint32_t i = 0; response->code == OK && i < response->result.len; i++) {
-		struct row_history_entry recorded, wanted;
+		const struct outcome other = read_outcome(response->result.items[i]);
 
-		row_history_entry_read(response->result.items[i], &recorded);
-		for (size_t k = 0; value_defined(recorded.recorded_inputs) && k < batch->n; k++) {
+		for (size_t k = 0; !other.incomplete && k < batch->n; k++) {
+			struct outcome wanted;
+
 			if (batch->found[k])
 				continue;
-			row_history_entry_read(batch->rows[k], &wanted);
-			if (!value_eq(wanted.decision, recorded.decision))
+			wanted = read_outcome(batch->rows[k]);
+			if (wanted.revision != other.revision || !str_eq(wanted.key, other.key))
 				continue;
 			batch->found[k] = true;
-			replay_one(batch->replay, response->result.items[i]);
+			count_outcome(batch->replay, response->result.items[i]);
 			break;
 		}
 	}
@@ -290,32 +165,25 @@ on_recordings_page(void *data, const struct client_response *response)
 }
 
 static enum exit_code
-replay_unrecorded(struct replay *replay, const struct value *rows, size_t n)
+ask_other_members(struct replay *replay, const struct value *rows, size_t n)
 {
-	const struct replay_options *options = replay->call->options;
 	struct arena *arena = arena_new();
-	struct unrecorded batch = { replay, rows, n, arena_zalloc(arena, n) };
-	struct row_decision first, last;
-	enum exit_code code;
-
-	IGNORE_RESULT(read_decision(rows[0], &first));
-	IGNORE_RESULT(read_decision(rows[n - 1], &last));
-	code = replay_pages(replay->client, replay->call->arena, "history",
-	    OBJECT(arena, { "region", wire_text_c(options->region) },
-		{ "target", wire_text_c(options->target) },
-		{ "begin", value_int(first.time / NS_PER_S) },
-		{ "end", value_int(last.time / NS_PER_S + 1) }, { "with_inputs", value_bool(true) },
+	struct incomplete batch = { replay, rows, n, arena_zalloc(arena, n) };
+	enum exit_code code = read_pages(replay,
+	    OBJECT(arena, { "begin", value_int(read_outcome(rows[0]).time / NS_PER_S) },
+		{ "end", value_int(read_outcome(rows[n - 1]).time / NS_PER_S + 1) },
 		{ "prefer_recorded", value_bool(true) }),
-	    on_recordings_page, &batch);
+	    on_other_page, &batch);
+
 	for (size_t i = 0; code == EXIT_OK && i < n; i++)
 		if (!batch.found[i])
-			replay_one(replay, rows[i]);
+			count_outcome(replay, rows[i]);
 	arena_free(arena);
 	return code;
 }
 
 static enum exit_code
-on_decisions_page(void *data, const struct client_response *response)
+on_page(void *data, const struct client_response *response)
 {
 	struct replay *replay = data;
 	struct value rows = response->result;
@@ -324,15 +192,13 @@ on_decisions_page(void *data, const struct client_response *response)
 	if (response->code != OK)
 		return client_print_rejection(response);
 	for (size_t i = 0, n; code == EXIT_OK && i < rows.len; i += MAX(n, (size_t)1)) {
-		struct row_decision decision;
-
 		n = 0;
-		while (i + n < rows.len && !read_decision(rows.items[i + n], &decision))
+		while (i + n < rows.len && read_outcome(rows.items[i + n]).incomplete)
 			n++;
 		if (n == 0)
-			replay_one(replay, rows.items[i]);
+			count_outcome(replay, rows.items[i]);
 		else
-			code = replay_unrecorded(replay, rows.items + i, n);
+			code = ask_other_members(replay, rows.items + i, n);
 	}
 	return code;
 }
@@ -341,14 +207,10 @@ static enum exit_code
 replay_all(struct replay *replay)
 {
 	const struct replay_options *options = replay->call->options;
-	struct arena *arena = replay->call->arena;
 	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
 
-	return replay_pages(replay->client, arena, "history",
-	    OBJECT(arena, { "region", wire_text_c(options->region) },
-		{ "target", wire_text_c(options->target) }, { "begin", value_int(begin_s) },
-		{ "with_inputs", value_bool(true) }),
-	    on_decisions_page, replay);
+	return read_pages(replay, OBJECT(replay->call->arena, { "begin", value_int(begin_s) }),
+	    on_page, replay);
 }
 
 void
@@ -362,26 +224,18 @@ replay_show(const struct replay_options *options, struct value value)
 
 /* -- Command -------------------------------------------------------------- */
 
-#define MISMATCH(FIELD) \
-	FIELD(key, STR, REQUIRED, "the object's key") \
-	FIELD(time, ANY, REQUIRED, "commit time") \
-	FIELD(difference, STR, REQUIRED, "the first step that differs") \
-	FIELD(decided_by, STR, REQUIRED, "Regent version that made the decision")
-WIRE_STRUCT(mismatch, MISMATCH)
-
 static void
 write_text(const struct replay *replay, struct buf *out)
 {
 	for (size_t i = 0; i < replay->mismatches.n; i++) {
-		struct mismatch entry;
+		const struct outcome entry = read_outcome(replay->mismatches.items[i]);
 
-		mismatch_read(replay->mismatches.items[i], &entry);
-		show_time(entry.time, out);
-		buf_printf(out, "  " STR_FMT "  " STR_FMT, STR_ARG(entry.key),
-		    STR_ARG(entry.difference));
-		if (!str_eq_c(entry.decided_by, REGENT_VERSION))
-			buf_printf(out, " (decided by " STR_FMT ", replayed by " REGENT_VERSION ")",
-			    STR_ARG(entry.decided_by));
+		show_time(value_int(entry.time), out);
+		buf_printf(out, "  " STR_FMT "  ", STR_ARG(entry.key));
+		show_text(value_string(entry.difference), out);
+		if (!str_eq(entry.decided_by, entry.replayed_by))
+			buf_printf(out, " (decided by " STR_FMT ", replayed by " STR_FMT ")",
+			    STR_ARG(entry.decided_by), STR_ARG(entry.replayed_by));
 		buf_add_byte(out, '\n');
 	}
 	buf_printf(out, "%" PRIu64 " decisions: %" PRIu64 " identical", replay->n,
@@ -427,13 +281,13 @@ run_replay(const struct call *call)
 		return command_usage(call->command,
 		    "--fail-if and -o html cannot be combined with --exact");
 	replay->call = call;
-	code = client_open(&options->client, call->arena, &replay->client);
+	code = scope_options_check(call->command, options->region, options->space);
+	if (code == EXIT_OK)
+		code = client_open(&options->client, call->arena, &replay->client);
 	if (code != EXIT_OK)
 		return code;
 	code = replay_all(replay);
 	client_close(replay->client);
-	for (size_t i = 0; i < POLICIES_MAX; i++)
-		policy_free(replay->policies[i].policy);
 	if (code != EXIT_OK)
 		return code;
 	if (options->client.json) {
@@ -452,16 +306,16 @@ const struct command command_policy_replay = {
 	.args_max = 1,
 	.summary = "Backtest a policy against recorded metrics",
 	.about =
-	    "Runs the policy over the recorded metrics, tick by tick, through the production "
-	    "pipeline with its own guard state and replica counts, and reports where, when and why "
-	    "the results differ from those of the active version in the same model. The resolution "
-	    "is 10 seconds for periods of up to one day and one minute for longer periods.\nWith "
-	    "--exact, each recorded "
-	    "decision is re-evaluated locally from its original bundle, data, metrics and guard "
-	    "state. The results must be identical, whichever member made the decision. Otherwise "
-	    "the first step that differs is reported and the exit status is 1. Differences in "
-	    "decisions made by another version of Regent are reported with both versions and are "
-	    "not errors.",
+	    "A controller runs the policy over the recorded metrics, tick by tick, through the "
+	    "production pipeline with its own guard state and replica counts. The policy replaces "
+	    "the bundle of the selected scope, and the bundles of the other scopes still apply. The "
+	    "report shows where, when and why the results differ from those of the active version "
+	    "in the same model. The resolution is 10 seconds, or one minute for a period of more "
+	    "than a day or for many objects.\nWith --exact, each recorded decision is re-evaluated "
+	    "from its original bundles, documents, metrics and guard state. The results must be "
+	    "identical, whichever member made the decision. Otherwise the first step that differs "
+	    "is reported and the exit status is 1. Differences in decisions made by another version "
+	    "of Regent are reported with both versions and are not errors.",
 	.options = replay_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct replay_options),

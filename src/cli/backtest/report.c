@@ -1,15 +1,12 @@
 /* Formats a backtest report as text tables, JSON or HTML with charts. */
 #include <math.h>
-#include <stdlib.h>
 
+#include "cli/admin/scope_options.h"
 #include "cli/core/chart.h"
 #include "cli/core/markup.h"
 #include "cli/backtest/replay.h"
 
-enum {
-	LISTED_MAX = 30, /* targets listed in text output */
-	CHARTED_MAX = 200, /* targets charted in HTML output */
-};
+enum { LISTED_MAX = 30 }; /* targets listed in text output */
 
 /* -- Values --------------------------------------------------------------- */
 
@@ -91,40 +88,13 @@ replay_value(struct arena *arena, const struct replay_report *report)
 		rows[i] = target_value(arena, &report->targets[i]);
 	return OBJECT(arena, { "policy", value_string_c(report->policy) },
 	    { "region", value_string_c(report->region) },
+	    { "namespace", wire_text_c(report->space) },
+	    { "timed_out", report->timed_out ? value_bool(true) : VALUE_UNDEF },
 	    { "actual", totals_value(arena, &report->actual) },
 	    { "baseline", totals_value(arena, &report->baseline) },
 	    { "candidate", totals_value(arena, &report->candidate) },
 	    { "signals", coverage_value(arena, report) },
 	    { "targets", value_array(rows, report->n_targets) });
-}
-
-/* -- Divergent targets ---------------------------------------------------- */
-
-static int
-by_minutes(const void *a, const void *b)
-{
-	const struct backtest_target *x = *(const struct backtest_target *const *)a;
-	const struct backtest_target *y = *(const struct backtest_target *const *)b;
-
-	if (x->divergent_minutes != y->divergent_minutes)
-		return x->divergent_minutes > y->divergent_minutes ? -1 : 1;
-	return str_cmp(x->key, y->key);
-}
-
-/* Collects the targets whose replica counts differ, longest divergence first. */
-static size_t
-find_divergent(struct arena *arena, const struct replay_report *report,
-    const struct backtest_target ***ret)
-{
-	VEC(const struct backtest_target *) list = { 0 };
-
-	for (size_t i = 0; i < report->n_targets; i++)
-		if (report->targets[i].n_divergences != 0)
-			avec_push(arena, &list, &report->targets[i]);
-	if (list.n > 1)
-		qsort(list.items, list.n, sizeof(*list.items), by_minutes);
-	*ret = list.items;
-	return list.n;
 }
 
 /* -- Text ----------------------------------------------------------------- */
@@ -156,7 +126,7 @@ write_targets(struct arena *arena, const struct replay_report *report, struct bu
 		{ NULL, NULL, false },
 	};
 	const struct backtest_target **divergent;
-	size_t n = find_divergent(arena, report, &divergent);
+	size_t n = backtest_find_divergent(arena, report->targets, report->n_targets, &divergent);
 	VEC(struct value) rows = { 0 };
 
 	for (size_t i = 0; i < MIN(n, (size_t)LISTED_MAX); i++) {
@@ -216,6 +186,8 @@ write_coverage(const struct replay_report *report, struct buf *out)
 	    ".\nNot replayed: %snamed gauges, overrides and scale-in freezes "
 	    "by open circuits.\n",
 	    isnan(report->candidate.circuits_opened) ? "circuits, " : "");
+	if (report->timed_out)
+		buf_add_c(out, "The time limit ended the backtest early.\n");
 }
 
 void
@@ -252,11 +224,12 @@ void
 replay_html(struct arena *arena, const struct replay_report *report, struct buf *out)
 {
 	const struct backtest_target **divergent;
-	size_t n = find_divergent(arena, report, &divergent);
+	size_t n = backtest_find_divergent(arena, report->targets, report->n_targets, &divergent);
 	struct buf text = { 0 };
 
-	markup_html_page(arena_printf(arena, "Backtest of %s in region %s", report->policy,
-			     report->region),
+	markup_html_page(arena_printf(arena, "Backtest of %s in %s", report->policy,
+			     scope_describe(arena,
+				 scope_from_options(report->region, report->space))),
 	    out);
 	write_totals(arena, report, &text);
 	buf_add_byte(&text, '\n');
@@ -265,6 +238,6 @@ replay_html(struct arena *arena, const struct replay_report *report, struct buf 
 	buf_fini(&text);
 	buf_printf(out, "<p>%zu of %zu targets would have had different replica counts.</p>\n", n,
 	    report->n_targets);
-	for (size_t i = 0; i < MIN(n, (size_t)CHARTED_MAX); i++)
+	for (size_t i = 0; i < MIN(n, (size_t)BACKTEST_CHARTS_MAX); i++)
 		write_chart(arena, report, divergent[i], out);
 }

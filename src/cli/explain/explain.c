@@ -94,8 +94,7 @@ override_line(struct value row, struct buf *out)
 	FIELD(circuit, ANY, OPTIONAL, "a circuit's breaker state") \
 	FIELD(reason, ANY, OPTIONAL, "one-line explanation") \
 	FIELD(proposed, ANY, OPTIONAL, "the policy's result") \
-	FIELD(version, ANY, OPTIONAL, "bundle version") \
-	FIELD(external, STR, OPTIONAL, "digest of data.external") \
+	FIELD(layers, ANY, OPTIONAL, "the bundles that decided") \
 	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
 	FIELD(input, ANY, OPTIONAL, "the policy's input")
 WIRE_STRUCT(decision, DECISION)
@@ -213,11 +212,7 @@ explain_rules(const struct explanation *result, struct buf *out)
 	}
 	if (rules.tag != VALUE_OBJECT)
 		return;
-	buf_add_c(out,
-	    value_defined(result->data_changed) ?
-		"\nrules (evaluated with the current data.external, which has "
-		"changed):\n" :
-		"\nrules:\n");
+	buf_add_c(out, "\nrules:\n");
 	for (i = 0; i < rules.len; i++) {
 		buf_add_c(out, "  ");
 		show_text(rules.pairs[i].key, out);
@@ -260,13 +255,15 @@ trace_lines(struct value trace, struct buf *out)
 static void
 explain_trace(const struct decision *decision, struct buf *out)
 {
+	struct arena *arena = arena_new();
+	const char *bundles = layers_summary(arena, decision->layers);
+
 	buf_add_c(out, "policy result: ");
 	show_text(decision->proposed, out);
-	buf_add_c(out, " (bundle version ");
-	show_text(decision->version, out);
-	if (decision->external.len != 0)
-		buf_printf(out, ", data.external %.12s", decision->external.p);
+	buf_add_c(out, " (");
+	show_text(value_string_c(bundles[0] == '\0' ? "no bundle" : bundles), out);
 	buf_add_c(out, ")\n");
+	arena_free(arena);
 	trace_lines(decision->trace, out);
 	buf_add_c(out, "final: ");
 	show_text(decision_result(decision), out);

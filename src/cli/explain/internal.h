@@ -22,7 +22,6 @@ enum { EXPLAIN_LABEL_WIDTH = 14 }; /* columns of a label such as "Last change:" 
 	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
 	FIELD(rule_results, ANY, OPTIONAL, "composable rules that match that input") \
 	FIELD(rules_error, ANY, OPTIONAL, "error of evaluating the rules") \
-	FIELD(data_changed, ANY, OPTIONAL, "data.external has changed since the decision") \
 	FIELD(explanation, ANY, OPTIONAL, "conditions of each rule")
 WIRE_STRUCT(explanation, EXPLANATION)
 

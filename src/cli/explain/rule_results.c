@@ -8,6 +8,7 @@
 WIRE_STRUCT(rule_list, RULE_LIST)
 
 #define RULE_ITEM(FIELD) \
+	FIELD(scope, ANY, OPTIONAL, "of the bundle, such as eu/shop") \
 	FIELD(package, ANY, REQUIRED, "such as rules.critical") \
 	FIELD(file, ANY, REQUIRED, "within the bundle") \
 	FIELD(line, ANY, REQUIRED, "of the definition or the error") \
@@ -40,7 +41,8 @@ add_item(struct value value, struct buf *out)
 	show_text(has_failed ? item.package : item.kind, out);
 	add_part(" ", item.value, out);
 	add_part(": ", has_failed ? item.error : item.reason, out);
-	add_part(" (", item.file, out);
+	add_part(" (", item.scope, out);
+	add_part(value_defined(item.scope) ? ": " : " (", item.file, out);
 	add_part(":", item.line, out);
 	buf_add_byte(out, ')');
 	add_part(", overruled by ", item.overruled_by, out);

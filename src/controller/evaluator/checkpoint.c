@@ -1,11 +1,10 @@
-/* Writes a checkpoint per region every minute: bundle version, observed
- * replicas and query results. Checkpoints are deltas, with a full one every
- * hour. */
+/* Writes a checkpoint per region every minute: observed replicas and query
+ * results. Checkpoints are deltas, with a full one every hour. */
 #include "controller/evaluator/checkpoint.h"
 
 #include "api/row/row.h"
 
-struct last_value { /* of a target or a region */
+struct last_value { /* of a target */
 	uint64_t sum;
 	char name[];
 };
@@ -63,13 +62,11 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 }
 
 static struct value
-finish_row(struct arena *arena, const struct checkpoint_region *region, int64_t tick_ns, bool full,
+finish_row(struct arena *arena, const char *region, int64_t tick_ns, bool full,
     struct row_builder *builder)
 {
-	struct value row = ROW_WRITE(arena, checkpoint, .region = value_string_c(region->name),
-	    .tick = value_int(tick_ns), .version = value_number_from_u64(arena, region->version),
-	    .external = row_text(str_from_c(region->external)),
-	    .full = full ? value_bool(true) : VALUE_UNDEF,
+	struct value row = ROW_WRITE(arena, checkpoint, .region = value_string_c(region),
+	    .tick = value_int(tick_ns), .full = full ? value_bool(true) : VALUE_UNDEF,
 	    .observed = value_object_from(arena_memdup(arena, builder->observed,
 					      builder->n * sizeof(*builder->observed)),
 		builder->n),
@@ -114,8 +111,8 @@ add_target(struct checkpointer *checkpointer, const struct checkpoint_target *ta
 
 struct value
 checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
-    const struct checkpoint_region regions[], size_t n_regions,
-    const struct checkpoint_target targets[], size_t n_targets, struct arena *arena)
+    const char *const regions[], size_t n_regions, const struct checkpoint_target targets[],
+    size_t n_targets, struct arena *arena)
 {
 	int64_t tick_s = tick_ns / NS_PER_S;
 	struct row_builder *builder;
@@ -132,14 +129,10 @@ checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
 	checkpointer->last_full_s = full ? tick_s : checkpointer->last_full_s;
 	builder = arena_zalloc(arena, sizeof(*builder));
 	for (size_t r = 0; r < n_regions; r++) {
-		const struct checkpoint_region *region = &regions[r];
-		struct str name = str_from_c(region->name);
-		struct value policy[] = { value_number_from_u64(arena, region->version),
-			value_string_c(region->external) };
-		bool changed = update_hash(checkpointer, name, value_array(policy, 2));
+		const char *region = regions[r];
 
 		for (size_t i = 0; i < n_targets; i++) {
-			if (!str_is_below(targets[i].key, name))
+			if (!str_is_below(targets[i].key, str_from_c(region)))
 				continue;
 			if (builder->n == CHECKPOINT_TARGETS_MAX ||
 			    builder->n_results >= CHECKPOINT_RESULTS_MAX)
@@ -147,7 +140,7 @@ checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
 				    finish_row(arena, region, tick_ns, full, builder));
 			add_target(checkpointer, &targets[i], builder, arena);
 		}
-		if (changed || builder->n != 0)
+		if (builder->n != 0)
 			avec_push(arena, &rows, finish_row(arena, region, tick_ns, full, builder));
 	}
 	return value_array(rows.items, rows.n);

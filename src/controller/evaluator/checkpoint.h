@@ -13,14 +13,8 @@ enum {
 };
 
 struct checkpointer { /* zero-initialize */
-	struct map hashes; /* target key or region -> hash of the last value */
+	struct map hashes; /* target key -> hash of the last value */
 	int64_t last_s, last_full_s; /* times of the last checkpoint and the last full one */
-};
-
-struct checkpoint_region {
-	const char *name;
-	uint64_t version;
-	const char *external; /* digest of the documents */
 };
 
 struct checkpoint_target {
@@ -35,5 +29,5 @@ void checkpointer_reset(struct checkpointer *checkpointer);
 /* Returns the checkpoint rows for a tick in `arena`. The array is empty if none
  * is due or nothing changed. */
 struct value checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
-    const struct checkpoint_region regions[], size_t n_regions,
-    const struct checkpoint_target targets[], size_t n_targets, struct arena *arena);
+    const char *const regions[], size_t n_regions, const struct checkpoint_target targets[],
+    size_t n_targets, struct arena *arena);

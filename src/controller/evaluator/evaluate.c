@@ -239,7 +239,6 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 	vec_push(&job->outcomes, outcome);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns[job->kind] += spent_ns;
-	region->recorded |= value_defined(vec_last(&job->outcomes).recorded_inputs);
 	if (!has_namespaces || !tick_job_is_tick(job))
 		return true;
 	charge_budget(region, own, region_key_scope(key), key, spent_ns);
@@ -261,8 +260,8 @@ collect_cpu_usage(struct tick_job *job)
 
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
 		struct region *region = entry->data;
-		struct region_usage usage = { arena_strdup(job->arena, region->name), "",
-			region->active.version, region->spent_ns[job->kind] };
+		struct region_usage usage = { arena_strdup(job->arena, region->name),
+			region->spent_ns[job->kind] };
 
 		region->spent_ns[job->kind] = 0;
 		if (region->tick[job->kind] == job->number)
@@ -270,15 +269,19 @@ collect_cpu_usage(struct tick_job *job)
 	}
 }
 
+/* Stores what the new decisions need for a replay, before they are proposed. */
 static void
-store_documents(const struct tick_job *job)
+store_layers(const struct tick_job *job)
 {
-	struct map_entry *entry;
+	for (size_t i = job->first_outcome; i < job->outcomes.n; i++) {
+		const struct tick_outcome *outcome = &job->outcomes.items[i];
+		struct row_proposed_decision decision;
 
-	for (size_t i = 0; (entry = map_next(&job->evaluator->regions, &i)) != NULL;) {
-		struct region *region = entry->data;
-
-		region->recorded = false;
+		if (!value_defined(outcome->recorded_inputs))
+			continue;
+		row_proposed_decision_read(outcome->result.row, &decision);
+		history_writer_store_layers(replica_history(job->evaluator->replica),
+		    decision.layers);
 	}
 }
 
@@ -519,24 +522,18 @@ limit_groups(struct walk *walk, struct diag *diag)
 	for (size_t i = 0; i < walk->groups.members.n; i++) {
 		const struct group_member *member = &walk->groups.members.items[i];
 		struct tick_outcome *outcome;
-		struct state_key parts;
 		struct value row;
 
 		if (!member->allowance.known)
 			continue;
 		arena_reset(arena);
-		e = state_key_parse(member->key, &parts, diag);
-		if (e == OK)
-			e = state_get(walk->view, STATE_TABLE_TARGET, member->key, arena, &row,
-			    diag);
+		e = state_get(walk->view, STATE_TABLE_TARGET, member->key, arena, &row, diag);
 		if (e != OK)
 			break;
 		outcome = &job->outcomes.items[member->index];
 		walk->tick.active = outcome->active;
 		walk->tick.allowance = member->allowance;
 		*outcome = decide_one(walk, NULL, row, outcome->key, arena);
-		region_cache_get(job, walk->view, parts.region)->recorded |=
-		    value_defined(outcome->recorded_inputs);
 	}
 	walk->tick.allowance.known = false;
 	arena_free(arena);
@@ -729,7 +726,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	if (e == OK)
 		e = limit_groups(&walk, diag);
 	if (e == OK)
-		store_documents(job);
+		store_layers(job);
 	if (e == OK && is_tick && !tick_job_continues(job)) {
 		collect_cpu_usage(job);
 		expire_stops(job, view);

@@ -31,8 +31,7 @@ struct tick_outcome {
 };
 
 struct region_usage { /* the CPU time of one region in a tick */
-	const char *region, *external;
-	uint64_t version;
+	const char *region;
 	int64_t ns;
 };
 

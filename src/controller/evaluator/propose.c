@@ -319,15 +319,14 @@ static void
 propose_checkpoint(struct tick_job *job)
 {
 	struct arena *arena = job->arena;
-	struct checkpoint_region *regions = arena_array(arena, job->usage.n, sizeof(*regions));
+	const char **regions = arena_array(arena, job->usage.n, sizeof(*regions));
 	struct checkpoint_target *targets = arena_array(arena, job->outcomes.n, sizeof(*targets));
 	struct state_command command = { .kind = STATE_DECIDE };
 	struct diag diag = { 0 };
 	struct value rows;
 
 	for (size_t i = 0; i < job->usage.n; i++)
-		regions[i] = (struct checkpoint_region){ job->usage.items[i].region,
-			job->usage.items[i].version, job->usage.items[i].external };
+		regions[i] = job->usage.items[i].region;
 	for (size_t i = 0; i < job->outcomes.n; i++) {
 		const struct tick_outcome *outcome = &job->outcomes.items[i];
 

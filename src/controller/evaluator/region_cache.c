@@ -81,7 +81,10 @@ read_catalog(struct region *region, struct state_view *view)
 		return;
 	}
 	catalog_digest(&catalog, digest);
-	region->n_catalogs += strcmp(digest, region->catalog_digest) != 0;
+	if (strcmp(digest, region->catalog_digest) != 0) {
+		region->n_catalogs++;
+		history_writer_cache_catalog(region->history, &catalog, stored_blob_reader(view));
+	}
 	memcpy(region->catalog_digest, digest, sizeof(digest));
 	arena_free(region->arena);
 	region->arena = arena;

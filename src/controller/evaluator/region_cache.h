@@ -41,7 +41,6 @@ struct region {
 	int64_t costliest_ns[TICK_KINDS]; /* CPU time of the tick's costliest namespace */
 	struct map namespaces; /* REGION/NAMESPACE -> struct namespace */
 	bool slow_logged;
-	bool recorded; /* the current job recorded the inputs of a decision */
 };
 
 /* Reads the region's catalog, and updates its own policy. */

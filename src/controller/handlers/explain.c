@@ -2,7 +2,8 @@
  * guard trace, and which rule conditions held for the latest recorded input.
  *
  * A worker evaluates the rules again. A decision is a deterministic function of
- * the bundle, the input and the tick time, so the result is the original one.
+ * its recorded layers, the input and the tick time, so the result is the original one.
+ * Only the object's own layers are compiled. explain_rules.h says what a caller sees of each.
  *
  * A stable target may not have changed for hours, and inputs are stored only
  * for changes. The response therefore also has a what-if evaluation for the
@@ -16,6 +17,7 @@
 #include "controller/handlers/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
+#include "controller/rollout/driver.h"
 #include "decision/pipeline/pipeline.h"
 
 enum { RECENT_DECISIONS = 100 }; /* that are searched for the last change */
@@ -36,11 +38,11 @@ struct explain {
 	struct value rule_results; /* the composable rules that match its input */
 	struct value reasons; /* rule name -> explanation text */
 	const char *missing; /* the actuator, if it is not registered */
-	bool other_data; /* the documents have changed since the decision */
+	struct policy_cache *policies; /* for both evaluations, while the worker runs */
 	char rules_error[DIAG_TEXT_MAX];
 	/* The evaluation for the current moment. */
 	struct value now;
-	bool own_policy; /* the region's bundle may give the need, so the spec needs no goal */
+	bool own_policy; /* a bundle may give the need, so the spec needs no goal */
 	/* The latest Prometheus results, if this member leads. */
 	bool has_queried;
 	struct value queried;
@@ -56,78 +58,118 @@ explain_fail(struct explain *explain, const char *error)
 	IGNORE_RESULT(snprintf(explain->rules_error, sizeof(explain->rules_error), "%s", error));
 }
 
-/* Rules can quote the bundle and documents, which belong to the whole region. */
-static bool
-can_read_rules(const struct explain *explain)
+static struct explain_viewer
+viewer_of(const struct explain *explain)
 {
-	return state_access_can_read(explain->request->access,
-	    state_path_scope(explain->ref.key).region);
+	return (struct explain_viewer){ explain->request->access, explain->ref.key };
 }
 
 /* The stored decision, on a worker */
 
-/* Reads a blob from this member's history. Returns false if it is not there. */
-static bool
-read_history_blob(struct explain *explain, struct str digest, struct buf *ret)
-{
-	const struct history_writer *writer = replica_history(explain->request->replica);
+struct recorded_blobs {
+	struct explain *explain;
+	struct blob_set lists; /* the current document lists, for a member without a history */
+};
 
-	return writer != NULL && digest.len != 0 &&
-	    history_get_blob(history_writer_store(writer), digest, ret, NULL) == OK;
-}
-
-/* Reads the documents that the decision used, or else the current ones. */
+/* Opens a view for each blob, because an open view can block writes, and compiling takes long. */
 static enum err
-read_external(struct explain *explain, struct state_view *view, struct arena *arena,
-    struct value *ret, struct diag *diag)
+read_recorded_blob(void *data, struct str sha256, struct buf *out, struct diag *diag)
 {
-	char digest[SHA256_HEX_SIZE] = "";
-	struct state_key parts;
-	struct buf json = { 0 };
-	enum err e = state_key_parse(explain->decision.key, &parts, diag);
+	struct recorded_blobs *blobs = data;
+	struct replica *replica = blobs->explain->request->replica;
+	struct blob_reader reader = blob_set_reader(&blobs->lists);
+	struct state_view *view;
+	enum err e;
 
-	if (read_history_blob(explain, explain->decision.external, &json)) {
-		e = value_from_json(arena, buf_move(arena, &json), &json_limits_default, ret, diag);
+	if (replica_history(replica) != NULL)
+		return history_writer_read_blob(replica_history(replica), sha256, out, diag);
+	if (reader.read(reader.data, sha256, out, NULL) == OK)
+		return OK;
+	e = replica_open_view(replica, &view, diag);
+	if (e != OK)
 		return e;
-	}
-	buf_fini(&json);
-	if (e == OK)
-		e = state_external(view, parts.region, arena, ret, digest, diag);
-	explain->other_data = e == OK && !str_eq_c(explain->decision.external, digest);
+	reader = stored_blob_reader(view);
+	e = reader.read(reader.data, sha256, out, diag);
+	state_view_close(view);
 	return e;
 }
 
-static bool
-read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle, struct diag *diag)
+static void
+add_current_lists(const struct explain *explain, struct blob_set *lists)
 {
-	struct buf archive = { 0 };
+	struct scope scope = scope_parse(explain->ref.key);
+	struct catalog catalog = { 0 };
 	struct state_view *view;
-	struct value external;
-	uint64_t size;
-	enum err e;
 
-	e = replica_open_view(explain->request->replica, &view, diag);
-	if (e != OK)
-		return false;
-	e = state_bundle_read(view, explain->decision.sha256, 0, STATE_BUNDLE_MAX, &archive, &size,
-	    diag);
-	if (e != OK && read_history_blob(explain, explain->decision.sha256, &archive))
-		e = OK;
-	if (e == OK)
-		e = read_external(explain, view, arena, &external, diag);
+	if (replica_open_view(explain->request->replica, &view, NULL) != OK)
+		return;
+	IGNORE_RESULT(state_catalog(view, scope, lists->arena, &catalog, NULL));
 	state_view_close(view);
-	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), bundle, diag);
-	if (e == OK)
-		*bundle = bundle_with_external(arena, bundle, external);
-	buf_fini(&archive);
-	return e == OK;
+	for (int level = 0; level < SCOPE_LEVELS; level++) {
+		struct str list = catalog_document_list(lists->arena, &catalog,
+		    scope_outer(scope, (enum scope_level)level));
+		char digest[SHA256_HEX_SIZE];
+
+		sha256_hex(list.p, list.len, digest);
+		blob_set_add(lists, str_from_c(digest), list);
+	}
+}
+
+/* Returns the policy of the stored decision's layers, or NULL. The caller frees it. */
+static struct policy *
+recorded_policy(struct explain *explain, struct arena *arena)
+{
+	struct recorded_blobs blobs = { .explain = explain, .lists.arena = arena };
+	struct policy *policy;
+
+	if (replica_history(explain->request->replica) == NULL)
+		add_current_lists(explain, &blobs.lists);
+	policy = policy_cache_get_recorded(explain->policies, explain->decision.layers,
+	    (struct blob_reader){ read_recorded_blob, &blobs });
+	blob_set_fini(&blobs.lists);
+	return policy;
+}
+
+/* Returns a layer that could not be loaded, or NULL. */
+static const struct policy_layer *
+find_failed_layer(const struct policy *policy)
+{
+	for (int level = 0; level < SCOPE_LEVELS; level++) {
+		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
+
+		if (layer != NULL && layer->error != NULL)
+			return layer;
+	}
+	return NULL;
+}
+
+static const struct policy_layer *
+default_layer(void)
+{
+	return policy_scaling_layer(policy_default());
+}
+
+/* Returns the layer with the entry point for the object's kind, or NULL if there is none, or the
+ * caller may not see it. */
+static const struct policy_layer *
+visible_entry_layer(const struct explain *explain, const struct policy *policy)
+{
+	const struct policy_layer *layer = explain->kind == ROW_CIRCUIT ?
+	    policy_circuit_layer(policy) :
+	    policy_scaling_layer(policy);
+
+	if (layer == NULL)
+		return explain->kind == ROW_CIRCUIT ? NULL : default_layer();
+	if (layer->error != NULL ||
+	    !explain_may_read(viewer_of(explain), scope_level(layer->scope)))
+		return NULL;
+	return layer;
 }
 
 static const char *
-entry_package(const struct explain *explain, const struct policy *policy)
+entry_package(const struct explain *explain, const struct policy_layer *layer)
 {
-	return explain->kind == ROW_CIRCUIT ? policy_circuit(policy) : policy_scaling(policy);
+	return explain->kind == ROW_CIRCUIT ? layer->circuit : layer->scaling;
 }
 
 static enum err
@@ -146,8 +188,8 @@ evaluate(struct explain *explain, struct arena *arena, const struct rego_eval *e
 /* Explains each entry point rule of the object's kind. The built-in policy lacks a result only
  * if metrics are missing, which a trace of its failed conditions would obscure. */
 static struct value
-explain_entry_rules(struct explain *explain, struct rego_eval eval, const struct policy *policy,
-    bool has_result)
+explain_entry_rules(struct explain *explain, struct rego_eval eval,
+    const struct policy_layer *layer, bool has_result)
 {
 	static const char *const entry_rules[2][4] = {
 		{ "desired_replicas", NULL },
@@ -157,16 +199,16 @@ explain_entry_rules(struct explain *explain, struct rego_eval eval, const struct
 	struct wire_field fields[ARRAY_LEN(entry_rules[0])] = { 0 };
 	size_t n = 0;
 
-	if (policy == policy_default() && !has_result)
+	if (layer == NULL || (layer == default_layer() && !has_result))
 		return wire_object(arena, fields);
-	eval.data = policy_data(policy);
+	eval.data = layer->data;
 	for (const char *const *name = entry_rules[explain->kind]; *name != NULL; name++) {
-		const char *path = arena_printf(arena, "%s.%s", entry_package(explain, policy),
+		const char *path = arena_printf(arena, "%s.%s", entry_package(explain, layer),
 		    *name);
 
-		if (rego_policy_has_path(policy_rego(policy), path))
+		if (rego_policy_has_path(layer->rego, path))
 			fields[n++] = (struct wire_field){ *name,
-				explain_conditions_at(arena, policy_rego(policy), &eval, path) };
+				explain_conditions_at(arena, layer, &eval, path) };
 	}
 	return wire_object(arena, fields);
 }
@@ -175,7 +217,7 @@ explain_entry_rules(struct explain *explain, struct rego_eval eval, const struct
 static struct value
 with_default_conditions(struct explain *explain, struct value all, struct rego_eval eval)
 {
-	struct value conditions = explain_entry_rules(explain, eval, policy_default(), true);
+	struct value conditions = explain_entry_rules(explain, eval, default_layer(), true);
 
 	return value_merge(explain->request->arena, all,
 	    OBJECT(explain->request->arena,
@@ -184,9 +226,8 @@ with_default_conditions(struct explain *explain, struct value all, struct rego_e
 
 /* Selects the composable rules that a tick evaluates. They do not see input.rules. */
 static struct rule_request
-select_rules(const struct explain *explain, const struct policy *policy, struct rego_eval eval)
+select_rules(const struct explain *explain, struct rego_eval eval)
 {
-	eval.data = policy_data(policy);
 	if (eval.input.tag == VALUE_OBJECT)
 		eval.input = value_object_without(explain->request->arena, eval.input,
 		    value_string_c("rules"));
@@ -209,26 +250,25 @@ tick_eval(struct str key, int64_t tick_ns, struct value input)
 	};
 }
 
-/* Evaluates the rules of `policy` again for the stored input. */
+/* Evaluates the entry point in `layer` again for the stored input. */
 static enum err
-explain_stored_with(struct explain *explain, const struct policy *policy,
+explain_stored_entry(struct explain *explain, const struct policy_layer *layer,
     struct rego_errors *errors)
 {
 	const struct rego_options options = { 0 };
 	struct rego_eval eval = tick_eval(explain->decision.key, explain->decision.tick,
 	    explain->decision.input);
-	struct rego_policy *rego = policy_rego(policy);
-	const char *package = entry_package(explain, policy);
+	const char *package = entry_package(explain, layer);
 	bool has_size = explain->kind == ROW_TARGET && value_is_number(explain->decision.proposed);
 	struct rego_query *query = NULL;
-	enum err e = rego_prepare(rego, str_from_c(package), &options, &query, errors);
+	enum err e = rego_prepare(layer->rego, str_from_c(package), &options, &query, errors);
 
-	eval.data = policy_data(policy);
+	eval.data = layer->data;
 	if (e == OK)
 		e = evaluate(explain, errors->arena, &eval, query, errors);
 	if (e == OK)
-		explain->reasons = explain_entry_rules(explain, eval, policy, has_size);
-	if (e == OK && has_size && policy != policy_default() &&
+		explain->reasons = explain_entry_rules(explain, eval, layer, has_size);
+	if (e == OK && has_size && layer != default_layer() &&
 	    !value_defined(wire_get(explain->rules, "desired_replicas")))
 		explain->reasons = with_default_conditions(explain, explain->reasons, eval);
 	rego_query_free(query);
@@ -240,7 +280,7 @@ static void
 explain_stored_rules(struct explain *explain, const struct policy *policy)
 {
 	const struct row_decision *decision = &explain->decision;
-	struct rule_request request = select_rules(explain, policy,
+	struct rule_request request = select_rules(explain,
 	    tick_eval(decision->key, decision->tick, decision->input));
 	struct arena *arena = explain->request->arena;
 	struct rule_results results = { 0 };
@@ -248,39 +288,34 @@ explain_stored_rules(struct explain *explain, const struct policy *policy)
 	request.scratch = arena_new();
 	rules_evaluate(policy_rule_set(policy), &request, arena, &results);
 	arena_free(request.scratch);
-	explain->rule_results = value_copy(arena, explain_rule_results(arena, &results, false));
+	explain->rule_results = value_copy(arena,
+	    explain_rule_results(arena, viewer_of(explain), &results, false));
 	explain->reasons = value_merge(arena, explain->reasons,
-	    explain_rule_conditions(arena, policy, &request, &results));
+	    explain_rule_conditions(arena, viewer_of(explain), policy, &request, &results));
 }
 
-/* Compiles the policy that made the stored decision, and explains its rules. */
+/* Compiles the layers that made the stored decision, and explains their rules. */
 static void
 explain_stored(struct explain *explain)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	struct policy *policy = NULL;
+	struct policy *policy = recorded_policy(explain, arena);
+	const struct policy_layer *failed = find_failed_layer(policy);
+	const struct policy_layer *entry = visible_entry_layer(explain, policy);
 	struct buf text = { 0 };
-	struct bundle bundle;
-	struct diag diag = { 0 };
-	enum err e = OK;
 
-	if (explain->decision.version != 0)
-		e = read_bundle(explain, arena, &bundle, &diag) ?
-		    policy_new(&bundle, &policy, &errors, &diag) :
-		    ERR_NOTFOUND;
-	if (e == OK)
-		e = explain_stored_with(explain,
-		    explain->kind == ROW_CIRCUIT ?
-			policy :
-			policy_for_scaling(&(struct policy_active){ .policy = policy }),
-		    &errors);
-	if (e == OK && policy != NULL)
-		explain_stored_rules(explain, policy);
-	if (e != OK) {
+	explain->reasons = value_object_from(NULL, 0);
+	if (failed != NULL)
+		buf_printf(&text, "cannot load version %llu of %s with the decision's documents",
+		    (unsigned long long)failed->version, failed->name);
+	if (failed != NULL && explain_may_read(viewer_of(explain), scope_level(failed->scope)))
+		buf_printf(&text, ": %s", failed->error);
+	if (entry != NULL && explain_stored_entry(explain, entry, &errors) != OK && text.len == 0)
 		rego_errors_format(&errors, &text);
-		explain_fail(explain, text.len != 0 ? buf_cstr(&text) : diag.text);
-	}
+	if (policy != NULL)
+		explain_stored_rules(explain, policy);
+	explain_fail(explain, buf_cstr(&text));
 	policy_free(policy);
 	buf_fini(&text);
 	arena_free(arena);
@@ -306,14 +341,11 @@ static enum err
 now_tick(struct explain *explain, struct policy **ret_policy, struct arena *arena,
     struct tick *tick, struct diag *diag)
 {
-	struct rego_errors errors = { .arena = arena };
-	struct value circuits, row = VALUE_UNDEF, external = VALUE_UNDEF;
-	struct str region = region_key_region(explain->ref.key);
-	struct buf archive = { 0 };
+	struct scope scope = scope_parse(explain->ref.key);
+	struct blob_set blobs = { .arena = arena };
 	struct state_view *view;
-	struct row_active active;
-	char digest[SHA256_HEX_SIZE];
-	uint64_t size;
+	struct catalog catalog;
+	struct value circuits;
 	enum err e = replica_open_view(explain->request->replica, &view, diag);
 
 	if (e != OK)
@@ -327,21 +359,20 @@ now_tick(struct explain *explain, struct policy **ret_policy, struct arena *aren
 	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits, diag);
 	if (e == OK)
 		pipeline_tick_circuits(tick, arena, circuits);
-	IGNORE_RESULT(state_active(view, region, arena, &row, NULL));
-	row_active_read(row, &active);
-	if (e == OK && active.known)
-		e = state_external(view, region, arena, &external, digest, diag);
-	if (e == OK && active.known)
-		e = state_bundle_read(view, active.sha256, 0, active.size, &archive, &size, diag);
+	if (e == OK)
+		e = state_catalog(view, scope, arena, &catalog, diag);
+	if (e == OK) {
+		rollout_apply_canary(view, explain->ref.key, explain->object, arena, &catalog);
+		e = blob_set_fill(&blobs, &catalog, scope, stored_blob_reader(view), diag);
+	}
 	/* An open view can block the writes of all regions, and compiling takes long. */
 	state_view_close(view);
-	if (e == OK && active.known) {
-		e = compile_archive(buf_str(&archive), external, ret_policy, &errors, diag);
-		tick->active = (struct policy_active){ .policy = *ret_policy,
-			.version = active.version,
-			.activation = active.activation };
+	if (e == OK) {
+		*ret_policy = policy_cache_get(explain->policies, &catalog, scope,
+		    blob_set_reader(&blobs));
+		tick->active = policy_as_active(*ret_policy);
 	}
-	buf_fini(&archive);
+	blob_set_fini(&blobs);
 	return e;
 }
 
@@ -383,7 +414,7 @@ static struct value
 now_conditions(struct explain *explain, const struct tick *tick, const struct tick_result *result,
     struct arena *arena)
 {
-	const struct policy *scaling = policy_for_scaling(&tick->active);
+	const struct policy_layer *scaling = visible_entry_layer(explain, tick->active.policy);
 	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns, result->input);
 	bool has_size = result->failure == TICK_OK;
 	struct value all = explain_entry_rules(explain, eval, scaling, has_size);
@@ -391,11 +422,12 @@ now_conditions(struct explain *explain, const struct tick *tick, const struct ti
 
 	if (tick->active.policy == NULL)
 		return all;
-	if (has_size && scaling != policy_default() && !result->spec.has_own_need)
+	if (has_size && scaling != NULL && scaling != default_layer() && !result->spec.has_own_need)
 		all = with_default_conditions(explain, all, eval);
-	request = select_rules(explain, tick->active.policy, eval);
+	request = select_rules(explain, eval);
 	return value_merge(arena, all,
-	    explain_rule_conditions(arena, tick->active.policy, &request, &result->rules));
+	    explain_rule_conditions(arena, viewer_of(explain), tick->active.policy, &request,
+		&result->rules));
 }
 
 /* Returns true if the default policy alone has found the need. */
@@ -416,15 +448,12 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 	struct value headline = wire_get(result->explanation, "headline");
 	struct row_input input;
 	bool ok = result->failure == TICK_OK;
-	struct value explanation = VALUE_UNDEF;
 	struct value reason = value_get(result->explanation, value_string_c("reason"));
 
 	row_input_read(result->input, &input);
 	if (policy == policy_default() && result->failure == TICK_UNDEFINED &&
 	    !value_defined(headline))
 		reason = value_string_c("too few metrics to recommend a size");
-	if (policy != NULL && can_read_rules(explain))
-		explanation = now_conditions(explain, tick, result, arena);
 	return OBJECT(arena, { "time", value_int(tick->tick_ns) },
 	    { "size", row_size_value(result->size) }, { "requested", input.requested_replicas },
 	    { "observed",
@@ -438,7 +467,8 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 	    { "headline", headline }, { "reaction", wire_get(result->explanation, "reaction") },
 	    { "missed_cpu_surge", wire_get(result->explanation, "missed_cpu_surge") },
 	    { "surges_paused_until", wire_get(result->explanation, "surges_paused_until") },
-	    { "rule_results", explain_rule_results(arena, &result->rules, true) },
+	    { "rule_results",
+		explain_rule_results(arena, viewer_of(explain), &result->rules, true) },
 	    { "scheduled_min", value_get(result->explanation, value_string_c("scheduled_min")) },
 	    { "scheduled_max", value_get(result->explanation, value_string_c("scheduled_max")) },
 	    { "limit", value_get(result->explanation, value_string_c("limit")) },
@@ -448,7 +478,8 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 					limited_since(explain, result->guard, arena) },
 	    { "missing_metrics", wire_text_c(result->evidence.missing_metrics) },
 	    { "queried_at", value_int(explain->queried_ns) }, { "trace", now_trace(result, arena) },
-	    { "input", result->input }, { "explanation", explanation });
+	    { "input", result->input },
+	    { "explanation", now_conditions(explain, tick, result, arena) });
 }
 
 static void
@@ -466,7 +497,9 @@ explain_circuit_now(struct explain *explain)
 	state_view_close(view);
 	if (value_defined(explain->now))
 		explain->now = value_merge(arena, explain->now,
-		    OBJECT(arena, { "rule_results", explain_rule_results(arena, &rules, true) }));
+		    OBJECT(arena,
+			{ "rule_results",
+			    explain_rule_results(arena, viewer_of(explain), &rules, true) }));
 }
 
 static void
@@ -571,20 +604,19 @@ static void
 explain_run(void *data)
 {
 	struct explain *explain = data;
+	bool wants_now = get_explain_args(explain->request).at == 0;
 
-	if (get_explain_args(explain->request).at != 0)
+	if (!wants_now)
 		explain->e = find_at_time(explain, &explain->diag);
-	if (!can_read_rules(explain))
-		explain_fail(explain, "viewing rules requires a role in the whole region");
-	else if (value_defined(explain->decision.input) &&
-	    (explain->kind == ROW_TARGET || explain->decision.version != 0))
+	explain->policies = policy_cache_new();
+	if (value_defined(explain->decision.input) &&
+	    (explain->kind == ROW_TARGET || value_defined(explain->decision.layers)))
 		explain_stored(explain);
-	if (get_explain_args(explain->request).at != 0)
-		return; /* only the past was requested */
-	if (explain->kind == ROW_CIRCUIT)
+	if (wants_now && explain->kind == ROW_CIRCUIT)
 		explain_circuit_now(explain);
-	else
+	else if (wants_now)
 		explain_target_now(explain);
+	policy_cache_free(explain->policies);
 }
 
 /* On the event loop */
@@ -667,8 +699,7 @@ explain_done(void *data)
 		{ "rules", explain->rules }, { "rule_results", explain->rule_results },
 		{ "explanation", explain->reasons },
 		{ "rules_error", row_text(str_from_c(explain->rules_error)) },
-		{ "own_policy", explain->own_policy ? value_bool(true) : VALUE_UNDEF },
-		{ "data_changed", explain->other_data ? value_bool(true) : VALUE_UNDEF }),
+		{ "own_policy", explain->own_policy ? value_bool(true) : VALUE_UNDEF }),
 	    0);
 }
 

@@ -11,17 +11,30 @@ enum {
 
 static const enum rule_effect effects_by_rank[] = { RULE_DECIDED, RULE_OVERRULED, RULE_SATISFIED };
 
+bool
+explain_may_read(struct explain_viewer viewer, enum scope_level level)
+{
+	return state_access_can_read(viewer.access,
+	    level == LEVEL_NAMESPACE ? viewer.key : scope_parse(viewer.key).region);
+}
+
 /* Results */
 
 static struct value
-match_value(struct arena *arena, const struct rule_match *match, bool has_effect)
+match_value(struct arena *arena, struct explain_viewer viewer, const struct rule_match *match,
+    bool has_effect)
 {
 	const struct rule_kind_info *kind = &rule_kinds[match->kind];
+	/* The trace of a decision has the number that decided it. */
+	bool shows_value = explain_may_read(viewer, match->origin.level) ||
+	    (has_effect && match->effect == RULE_DECIDED);
 
 	return OBJECT(arena, { "kind", value_string_c(kind->name) },
 	    { "value",
-		kind->type == RULE_TYPE_NUMBERS ? metric_round(arena, match->value) : VALUE_UNDEF },
+		kind->type == RULE_TYPE_NUMBERS && shows_value ? metric_round(arena, match->value) :
+								 VALUE_UNDEF },
 	    { "reason", value_string_c(match->reason) },
+	    { "scope", value_string_c(match->origin.scope) },
 	    { "package", value_string_c(match->origin.package) },
 	    { "file", value_string_c(match->origin.file) },
 	    { "line", value_int(match->origin.line) },
@@ -31,16 +44,21 @@ match_value(struct arena *arena, const struct rule_match *match, bool has_effect
 }
 
 static struct value
-failure_value(struct arena *arena, const struct rule_failure *failure)
+failure_value(struct arena *arena, struct explain_viewer viewer, const struct rule_failure *failure)
 {
-	return OBJECT(arena, { "package", value_string_c(failure->origin.package) },
+	const char *error = explain_may_read(viewer, failure->origin.level) ? failure->text :
+									      "it has failed";
+
+	return OBJECT(arena, { "scope", value_string_c(failure->origin.scope) },
+	    { "package", value_string_c(failure->origin.package) },
 	    { "file", value_string_c(failure->origin.file) },
-	    { "line", value_int(failure->origin.line) },
-	    { "error", value_string_c(failure->text) });
+	    { "line", failure->origin.line == 0 ? VALUE_UNDEF : value_int(failure->origin.line) },
+	    { "error", value_string_c(error) });
 }
 
 struct value
-explain_rule_results(struct arena *arena, const struct rule_results *results, bool has_effects)
+explain_rule_results(struct arena *arena, struct explain_viewer viewer,
+    const struct rule_results *results, bool has_effects)
 {
 	VEC(struct value) matches = { 0 }, failures = { 0 };
 	size_t total = results->matches.n + results->failures.n;
@@ -55,10 +73,12 @@ explain_rule_results(struct arena *arena, const struct rule_results *results, bo
 				continue;
 			total += match->n_omitted;
 			if (matches.n < RESULTS_MAX)
-				avec_push(arena, &matches, match_value(arena, match, has_effects));
+				avec_push(arena, &matches,
+				    match_value(arena, viewer, match, has_effects));
 		}
 	for (size_t i = 0; i < results->failures.n && i < RESULTS_MAX; i++)
-		avec_push(arena, &failures, failure_value(arena, &results->failures.items[i]));
+		avec_push(arena, &failures,
+		    failure_value(arena, viewer, &results->failures.items[i]));
 	return OBJECT(arena, { "matches", value_array(matches.items, matches.n) },
 	    { "failures", value_array(failures.items, failures.n) },
 	    { "omitted", wire_u64(arena, total - matches.n - failures.n) });
@@ -67,8 +87,8 @@ explain_rule_results(struct arena *arena, const struct rule_results *results, bo
 /* Conditions */
 
 struct value
-explain_conditions_at(struct arena *arena, struct rego_policy *rego, const struct rego_eval *eval,
-    const char *path)
+explain_conditions_at(struct arena *arena, const struct policy_layer *layer,
+    const struct rego_eval *eval, const char *path)
 {
 	struct arena *scratch = arena_new();
 	struct rego_errors errors = { .arena = scratch };
@@ -76,7 +96,9 @@ explain_conditions_at(struct arena *arena, struct rego_policy *rego, const struc
 	struct rego_query *query;
 	struct buf text = { 0 };
 
-	if (rego_prepare(rego, str_from_c(path), NULL, &query, &errors) == OK) {
+	if (rego_prepare(layer->rego, str_from_c(path), NULL, &query, &errors) == OK) {
+		if (layer->name[0] != '\0')
+			buf_printf(&text, "%s: ", layer->name);
 		rego_explain(query, eval, &text);
 		lines = value_string(str_from(arena_strndup(arena, text.data, text.len), text.len));
 		rego_query_free(query);
@@ -104,42 +126,62 @@ rule_path(struct arena *arena, const struct rule *rule)
 	return path;
 }
 
-/* Returns `all` with the conditions of `rule`, and of the other definitions with its path. */
-static struct value
-with_conditions(struct arena *arena, struct value all, const struct policy *policy,
-    const struct rego_eval *eval, const struct rule *rule)
+struct conditions {
+	struct arena *arena;
+	struct explain_viewer viewer;
+	const struct policy *policy;
+	struct rego_eval eval;
+	struct value all;
+};
+
+/* Adds the conditions of `rule`, and of the other definitions with its path in its layer. */
+static void
+add_conditions(struct conditions *conditions, const struct rule *rule)
 {
-	const char *path = rule_path(arena, rule);
+	const struct policy_layer *layer = policy_layer(conditions->policy, rule->origin.level);
+	struct arena *arena = conditions->arena;
+	const char *path, *name;
 	struct value text;
 
-	if (all.len > CONDITIONS_MAX || value_defined(wire_get(all, path)))
-		return all;
-	if (all.len == CONDITIONS_MAX)
-		return value_object_with(arena, all, value_string_c("omitted"),
-		    value_string_c("The conditions of further rules are omitted.\n"));
-	text = explain_conditions_at(arena, policy_rego(policy), eval, path);
-	return value_defined(text) ? value_object_with(arena, all, value_string_c(path), text) :
-				     all;
+	if (conditions->all.len > CONDITIONS_MAX ||
+	    !explain_may_read(conditions->viewer, rule->origin.level))
+		return;
+	path = rule_path(arena, rule);
+	name = arena_printf(arena, "%s: %s", layer->name, path);
+	if (value_defined(wire_get(conditions->all, name)))
+		return;
+	conditions->eval.data = layer->data;
+	if (conditions->all.len == CONDITIONS_MAX) {
+		name = "~omitted"; /* It sorts last. */
+		text = value_string_c("The conditions of further rules are omitted.\n");
+	} else {
+		text = explain_conditions_at(arena, layer, &conditions->eval, path);
+	}
+	if (value_defined(text))
+		conditions->all = value_object_with(arena, conditions->all, value_string_c(name),
+		    text);
 }
 
 struct value
-explain_rule_conditions(struct arena *arena, const struct policy *policy,
-    const struct rule_request *request, const struct rule_results *results)
+explain_rule_conditions(struct arena *arena, struct explain_viewer viewer,
+    const struct policy *policy, const struct rule_request *request,
+    const struct rule_results *results)
 {
 	const struct rule_set *set = policy_rule_set(policy);
-	struct value all = value_object_from(NULL, 0);
+	struct conditions conditions = { arena, viewer, policy, request->eval,
+		value_object_from(NULL, 0) };
 
 	for (size_t rank = 0; rank < ARRAY_LEN(effects_by_rank); rank++)
 		for (size_t i = 0; i < results->matches.n; i++)
 			if (results->matches.items[i].effect == effects_by_rank[rank])
-				all = with_conditions(arena, all, policy, &request->eval,
+				add_conditions(&conditions,
 				    &set->rules.items[results->matches.items[i].rule]);
 	for (size_t i = 0; i < set->rules.n; i++) {
 		const struct rule *rule = &set->rules.items[i];
 
 		if ((request->kinds & RULE_BIT(rule->kind)) != 0 &&
 		    (rule->objects & request->object) != 0)
-			all = with_conditions(arena, all, policy, &request->eval, rule);
+			add_conditions(&conditions, rule);
 	}
-	return all;
+	return conditions.all;
 }

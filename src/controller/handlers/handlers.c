@@ -14,6 +14,7 @@ static const struct rpc_command *const tables[] = {
 	history_commands,
 	membership_commands,
 	region_commands,
+	replay_commands,
 	resource_commands,
 	revocation_commands,
 	role_commands,

@@ -15,6 +15,7 @@ struct handlers {
 	const struct enrollment *enrollment;
 	struct bundle_service *bundles;
 	struct status_cache *status_cache;
+	struct net_pool *replay_pool; /* NULL until the first replay */
 	struct backup *backups; /* being downloaded */
 	struct net_timer *intent_timer; /* completes interrupted revocations */
 	unsigned n_revoking; /* revocations of members that are in flight */
@@ -31,6 +32,7 @@ extern const struct rpc_command explain_commands[];
 extern const struct rpc_command history_commands[];
 extern const struct rpc_command membership_commands[];
 extern const struct rpc_command region_commands[];
+extern const struct rpc_command replay_commands[];
 extern const struct rpc_command resource_commands[];
 extern const struct rpc_command revocation_commands[];
 extern const struct rpc_command role_commands[];
@@ -127,6 +129,16 @@ void revoke_removed_member(struct request *removal, uint64_t id);
 /* Writes a member's promotion or demotion to the audit log. `data` is the
  * struct handlers. */
 void membership_on_change(void *data, uint64_t id, const char *change);
+
+#define HISTORY_DISABLED_TEXT "this member keeps no history: --history-retention-size is 0"
+
+struct history;
+struct history_query;
+
+/* Returns how many seconds of the query's period the history lacks, and sets *ret_note to a
+ * description of the gaps in `arena`, or to NULL. Call it on a worker. */
+int64_t history_missing_seconds(struct history *history, const struct history_query *range,
+    struct arena *arena, const char **ret_note);
 
 /* Proxies the request to the member with the most complete history, or calls
  * `local(data)` if that is this one. `missing_s` is how many of the requested

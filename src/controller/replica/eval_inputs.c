@@ -100,31 +100,3 @@ stored_blob_reader(struct state_view *view)
 {
 	return (struct blob_reader){ read_stored_blob, view };
 }
-
-enum err
-compile_archive(struct str archive, struct value external, struct policy **ret,
-    struct rego_errors *errors, struct diag *diag)
-{
-	struct bundle bundle;
-	enum err e = bundle_read_archive(errors->arena, archive, &bundle, diag);
-
-	if (e != OK)
-		return e;
-	bundle = bundle_with_external(errors->arena, &bundle, external);
-	return policy_new(&bundle, ret, errors, diag);
-}
-
-enum err
-compile_active_bundle(struct state_view *view, const struct row_active *active,
-    struct value external, struct policy **ret, struct rego_errors *errors, struct diag *diag)
-{
-	struct buf archive = { 0 };
-	uint64_t total = 0;
-	enum err e;
-
-	e = state_bundle_read(view, active->sha256, 0, active->size, &archive, &total, diag);
-	if (e == OK)
-		e = compile_archive(buf_str(&archive), external, ret, errors, diag);
-	buf_fini(&archive);
-	return e;
-}

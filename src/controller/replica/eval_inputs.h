@@ -36,15 +36,6 @@ MUST_CHECK enum err stored_bundle_read(struct state_view *view, enum view_dispos
 /* Returns a reader of the stored bundles and documents, which borrows `view`. */
 struct blob_reader stored_blob_reader(struct state_view *view);
 
-/* Compiles the bundle of an active row with `external` as data.external. The
- * caller frees the policy. Compile errors go to `errors`. */
-MUST_CHECK enum err compile_active_bundle(struct state_view *view, const struct row_active *active,
-    struct value external, struct policy **ret, struct rego_errors *errors, struct diag *diag);
-
 /* Returns the latest tick time that can be evaluated now, and at least one that
  * is after `decided_ns`, the object's last tick. */
 int64_t latest_tick_ns(int64_t decided_ns);
-
-/* Compiles like compile_active_bundle(), for a caller that has closed its view. */
-MUST_CHECK enum err compile_archive(struct str archive, struct value external, struct policy **ret,
-    struct rego_errors *errors, struct diag *diag);

@@ -5,7 +5,12 @@
  * missing after a crash, and entries replayed from the Raft log are
  * deduplicated. After a snapshot install, the decisions in the snapshot are
  * copied, and a gap record marks that others may be missing. A write failure
- * loses records and is logged; it never blocks the state machine. */
+ * loses records and is logged; it never blocks the state machine.
+ *
+ * A decision names the archive and the document list of each layer. These and the
+ * listed documents are separate blobs, so layers share a document on disk. The state
+ * keeps only a document's current value. Every member therefore copies the active
+ * bundles and documents within a second, and the leader also before it proposes. */
 #include "controller/replica/history_writer.h"
 
 #include <limits.h>
@@ -14,6 +19,7 @@
 #include <stdio.h>
 
 #include "base/jws.h"
+#include "controller/replica/eval_inputs.h"
 #include "storage/state/args.h"
 
 enum {
@@ -23,15 +29,15 @@ enum {
 	ROLLUP_KEEP_DAYS = 31,
 	CATCH_UP_PAGE_ROWS = 1000,
 	CATCH_UP_PAGE_BYTES = 1 << 20,
-	BLOBS_PER_RUN = 64,
+	BLOBS_PER_RUN = 256,
 	CACHE_TTL_S = 60, /* by then a tick's decisions have been applied */
-	CACHE_BYTES_MAX = HISTORY_BLOB_MAX, /* bytes in the document cache */
+	CACHE_BYTES_MAX = HISTORY_BLOB_MAX, /* bytes in the blob cache */
+	RELIST_S = CACHE_TTL_S / 4, /* interval for renewing the current document lists there */
 };
 
-/* The documents that a tick used, as JSON. */
-struct cached_documents {
+struct cached_blob {
 	char digest[SHA256_HEX_SIZE];
-	struct buf json;
+	struct buf bytes;
 	int64_t until_ns; /* monotonic */
 };
 
@@ -47,9 +53,11 @@ struct history_writer {
 	/* Monotonic times of the next compaction and the next blob search. They
 	 * belong to the maintenance job. */
 	int64_t due_ns, blobs_due_ns;
-	pthread_mutex_t lock; /* protects the next two fields */
-	VEC(struct cached_documents) cache; /* oldest first */
+	pthread_mutex_t lock; /* protects the next four fields */
+	struct map cache; /* from a digest to a struct cached_blob */
 	size_t cache_bytes;
+	char listed[SHA256_HEX_SIZE]; /* digest of the catalog whose lists were cached last */
+	int64_t relist_ns; /* monotonic */
 	/* The remaining fields belong to the store thread. */
 	bool added; /* records are buffered */
 	bool failure_logged; /* a write failure has been logged */
@@ -59,22 +67,48 @@ struct history_writer {
 
 /* Appending, on the store thread */
 
+static bool
+is_digest(struct str text)
+{
+	unsigned char bytes[SHA256_SIZE];
+
+	return text.len == SHA256_HEX_SIZE - 1 && hex_decode(text, bytes, sizeof(bytes)) == OK;
+}
+
+static void
+collect_digests(struct value layers, struct buf *bundles, struct buf *lists)
+{
+	for (uint32_t i = 0;
+	     layers.tag == VALUE_ARRAY && i < MIN(layers.len, (uint32_t)SCOPE_LEVELS); i++) {
+		struct row_layer layer;
+
+		row_layer_read(layers.items[i], &layer);
+		if (is_digest(layer.sha256))
+			buf_add_str(bundles, layer.sha256);
+		if (is_digest(layer.documents))
+			buf_add_str(lists, layer.documents);
+	}
+}
+
 static void
 add_decision(struct history_writer *writer, struct arena *arena,
     const struct row_history_entry_values *values, struct history_record *record)
 {
+	struct buf body = { 0 }, bundles = { 0 }, lists = { 0 };
 	struct row_decision decision;
-	struct buf body = { 0 };
 
 	row_decision_read(values->decision, &decision);
 	value_to_msgpack(row_write(&row_history_entry_table, arena, values), &body);
 	record->kind = HISTORY_DECISION;
 	record->key = decision.key;
-	record->blobs[0] = decision.sha256;
-	record->blobs[1] = decision.external;
+	collect_digests(decision.layers, &bundles, &lists);
+	record->bundles = buf_str(&bundles);
+	record->document_lists = buf_str(&lists);
 	record->body = buf_str(&body);
 	history_add(writer->history, record);
 	writer->added = true;
+	buf_fini(&bundles);
+	buf_fini(&lists);
 	buf_fini(&body);
 }
 
@@ -89,7 +123,6 @@ add_checkpoint(struct history_writer *writer, struct arena *arena, struct value 
 	value_to_msgpack(row, &body);
 	record->kind = HISTORY_CHECKPOINT;
 	record->key = str_from_c(arena_printf(arena, STR_FMT "/*", STR_ARG(checkpoint.region)));
-	record->blobs[1] = checkpoint.external;
 	record->body = buf_str(&body);
 	history_add(writer->history, record);
 	writer->added = true;
@@ -270,106 +303,297 @@ history_writer_skip_rollups(struct history_writer *writer)
 	history_writer_flush(writer);
 }
 
-/* Referenced blobs, on a worker */
+/* The cache of blobs, on any thread */
 
-/* Evicts old and excess cache entries. The caller holds the lock. */
+/* Removes the entries that expire before `now_ns`. */
 static void
-cache_expire(struct history_writer *writer)
+cache_expire(struct history_writer *writer, int64_t now_ns)
 {
-	struct cached_documents *entries = writer->cache.items;
-	size_t n = 0;
+	struct map_entry *entry;
 
-	for (; n < writer->cache.n &&
-	     (writer->cache_bytes > CACHE_BYTES_MAX || entries[n].until_ns < clock_mono_ns());
-	     n++) {
-		writer->cache_bytes -= entries[n].json.len;
-		buf_fini(&entries[n].json);
-	}
-	writer->cache.n -= n;
-	if (n != 0)
-		memmove(entries, entries + n, writer->cache.n * sizeof(*entries));
-}
-
-void
-history_writer_cache_documents(struct history_writer *writer, const char *digest,
-    struct value documents)
-{
-	struct cached_documents entry = { .until_ns = clock_mono_ns() + CACHE_TTL_S * NS_PER_S };
-
-	IGNORE_RESULT(snprintf(entry.digest, sizeof(entry.digest), "%s", digest));
-	value_to_json(documents, JSON_COMPACT, &entry.json);
 	MUST(pthread_mutex_lock(&writer->lock) == 0);
-	vec_push(&writer->cache, entry);
-	writer->cache_bytes += entry.json.len;
-	cache_expire(writer);
+	for (size_t i = 0; (entry = map_next(&writer->cache, &i)) != NULL;) {
+		struct cached_blob *blob = entry->data;
+
+		if (blob->until_ns >= now_ns)
+			continue;
+		IGNORE_RESULT(map_delete(&writer->cache, entry->key));
+		writer->cache_bytes -= blob->bytes.len;
+		buf_fini(&blob->bytes);
+		mem_free(blob);
+	}
 	MUST(pthread_mutex_unlock(&writer->lock) == 0);
 }
 
+/* Adds or renews an entry. Without room, a blob can be found only while the state has it. */
+static void
+cache_put(struct history_writer *writer, struct str bytes)
+{
+	char digest[SHA256_HEX_SIZE];
+	struct cached_blob *blob;
+
+	sha256_hex(bytes.p, bytes.len, digest);
+	MUST(pthread_mutex_lock(&writer->lock) == 0);
+	blob = map_get(&writer->cache, str_from_c(digest));
+	if (blob == NULL && writer->cache_bytes + bytes.len <= CACHE_BYTES_MAX) {
+		blob = mem_zalloc(sizeof(*blob));
+		memcpy(blob->digest, digest, sizeof(digest));
+		buf_add_str(&blob->bytes, bytes);
+		writer->cache_bytes += bytes.len;
+		IGNORE_RESULT(map_put(&writer->cache, str_from_c(blob->digest), blob));
+	}
+	if (blob != NULL)
+		blob->until_ns = clock_mono_ns() + CACHE_TTL_S * NS_PER_S;
+	MUST(pthread_mutex_unlock(&writer->lock) == 0);
+}
+
+/* Returns true if the blob is cached, and appends it to `out` unless that is NULL. */
 static bool
-cache_find(struct history_writer *writer, const char *digest, struct buf *ret)
+cache_find(struct history_writer *writer, struct str digest, struct buf *out)
 {
-	bool found = false;
+	const struct cached_blob *blob;
 
 	MUST(pthread_mutex_lock(&writer->lock) == 0);
-	for (size_t i = 0; !found && i < writer->cache.n; i++) {
-		found = strcmp(writer->cache.items[i].digest, digest) == 0;
-		if (found)
-			buf_add_str(ret, buf_str(&writer->cache.items[i].json));
-	}
+	blob = map_get(&writer->cache, digest);
+	if (blob != NULL && out != NULL)
+		buf_add_str(out, buf_str(&blob->bytes));
 	MUST(pthread_mutex_unlock(&writer->lock) == 0);
-	return found;
+	return blob != NULL;
 }
 
-void
-history_writer_store_documents(struct history_writer *writer, const char *digest)
+static void
+cache_list(struct history_writer *writer, const struct catalog *catalog, struct scope reader,
+    struct map *done, struct arena *arena)
 {
-	struct buf json = { 0 };
-	struct diag diag = { 0 };
+	struct str name = str_from_c(scope_text(arena, reader)), list;
 
-	/* A failure is retried and logged once a record refers to the documents. */
-	if (!history_has_blob(writer->history, digest) && cache_find(writer, digest, &json))
-		IGNORE_RESULT(history_put_blob(writer->history, digest, buf_str(&json), &diag));
-	buf_fini(&json);
+	if (map_has(done, name))
+		return;
+	IGNORE_RESULT(map_put(done, name, writer));
+	list = catalog_document_list(arena, catalog, reader);
+	if (list.len != 0)
+		cache_put(writer, list);
 }
 
-/* Appends the documents of any region that has this digest. */
-static enum err
-find_documents(struct state_view *view, const char *digest, struct buf *ret, struct diag *diag)
+/* Caches the document list of every scope. The candidate of a rollout may be its scope's first
+ * bundle, and reads the same list as any scope that has the same documents. */
+static void
+cache_lists(struct history_writer *writer, const struct catalog *catalog)
 {
 	struct arena *arena = arena_new();
-	struct value regions;
-	enum err e = state_regions(view, arena, &regions, diag);
+	struct map done = { 0 };
 
-	for (uint32_t i = 0; e == OK && ret->len == 0 && i <= regions.len; i++) {
-		struct str region = i == regions.len ? STR("*") : value_str(regions.items[i]);
-		char found_digest[SHA256_HEX_SIZE] = "";
-		struct value documents;
+	for (size_t i = 0; i < catalog->documents.n; i++) {
+		struct scope owner = catalog->documents.items[i].scope;
+		/* No real scope has these names. */
+		struct scope without_own = { str_eq_c(owner.region, "*") ? STR("?") : owner.region,
+			STR("?") };
 
-		e = state_external(view, region, arena, &documents, found_digest, diag);
-		if (e == OK && strcmp(found_digest, digest) == 0)
-			value_to_json(documents, JSON_COMPACT, ret);
+		cache_list(writer, catalog, owner, &done, arena);
+		cache_list(writer, catalog, without_own, &done, arena);
 	}
+	map_fini(&done);
 	arena_free(arena);
-	return e;
 }
 
-enum err
-history_writer_find_blob(struct history_writer *writer, const char *digest, struct buf *ret,
+/* Calls cache_lists(), unless that has just been done for the same catalog. */
+static void
+renew_lists(struct history_writer *writer, const struct catalog *catalog)
+{
+	char digest[SHA256_HEX_SIZE];
+	bool is_current;
+
+	catalog_digest(catalog, digest);
+	MUST(pthread_mutex_lock(&writer->lock) == 0);
+	is_current = strcmp(digest, writer->listed) == 0 && clock_mono_ns() < writer->relist_ns;
+	MUST(pthread_mutex_unlock(&writer->lock) == 0);
+	if (is_current)
+		return;
+	cache_lists(writer, catalog);
+	MUST(pthread_mutex_lock(&writer->lock) == 0);
+	memcpy(writer->listed, digest, sizeof(digest));
+	writer->relist_ns = clock_mono_ns() + RELIST_S * NS_PER_S;
+	MUST(pthread_mutex_unlock(&writer->lock) == 0);
+}
+
+/* Returns the digest of the catalog's bundle or document with the index `i`. */
+static struct str
+catalog_blob(const struct catalog *catalog, size_t i)
+{
+	return i < catalog->bundles.n ? catalog->bundles.items[i].sha256 :
+					catalog->documents.items[i - catalog->bundles.n].sha256;
+}
+
+/* Also protects the blob from the next garbage collection. */
+static bool
+is_stored(struct history_writer *writer, struct str digest)
+{
+	char name[SHA256_HEX_SIZE];
+
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	return history_has_blob(writer->history, name);
+}
+
+void
+history_writer_cache_catalog(struct history_writer *writer, const struct catalog *catalog,
+    struct blob_reader reader)
+{
+	struct buf bytes = { 0 };
+
+	if (writer == NULL)
+		return;
+	renew_lists(writer, catalog);
+	for (size_t i = 0; i < catalog->bundles.n + catalog->documents.n; i++) {
+		struct str digest = catalog_blob(catalog, i);
+
+		buf_clear(&bytes);
+		if (!is_stored(writer, digest) && !cache_find(writer, digest, NULL) &&
+		    reader.read(reader.data, digest, &bytes, NULL) == OK)
+			cache_put(writer, buf_str(&bytes));
+	}
+	buf_fini(&bytes);
+}
+
+/* Blobs on disk, on a worker */
+
+/* Reads the current catalog into `arena`, and caches its lists. */
+static enum err
+read_catalog(struct history_writer *writer, struct arena *arena, struct catalog *ret,
     struct diag *diag)
 {
 	struct state_view *view;
+	enum err e = state_view_open(writer->state, &view, diag);
+
+	if (e != OK)
+		return e;
+	e = state_catalog(view, GLOBAL_SCOPE, arena, ret, diag);
+	state_view_close(view);
+	if (e == OK)
+		renew_lists(writer, ret);
+	return e;
+}
+
+/* Appends a blob from the cache or the state. Returns ERR_NOTFOUND if neither has it. */
+static enum err
+find_blob(struct history_writer *writer, struct str digest, struct buf *out, struct diag *diag)
+{
+	struct state_view *view;
+	struct catalog catalog;
+	struct arena *arena;
 	uint64_t size;
 	enum err e;
 
-	if (cache_find(writer, digest, ret))
+	if (cache_find(writer, digest, out))
 		return OK;
 	e = state_view_open(writer->state, &view, diag);
 	if (e != OK)
 		return e;
-	e = state_bundle_read(view, str_from_c(digest), 0, STATE_BUNDLE_MAX, ret, &size, diag);
-	if (e == ERR_NOTFOUND)
-		e = find_documents(view, digest, ret, diag);
+	e = state_bundle_read(view, digest, 0, STATE_BUNDLE_MAX, out, &size, diag);
 	state_view_close(view);
+	if (e != ERR_NOTFOUND)
+		return e;
+	/* It may be a list that has changed since the last maintenance job. */
+	arena = arena_new();
+	e = read_catalog(writer, arena, &catalog, diag);
+	arena_free(arena);
+	if (e != OK || cache_find(writer, digest, out))
+		return e;
+	return err_set(diag, ERR_NOTFOUND, "the bundle or document is no longer retained");
+}
+
+enum err
+history_writer_read_blob(struct history_writer *writer, struct str digest, struct buf *out,
+    struct diag *diag)
+{
+	size_t begin = out->len;
+
+	if (history_get_blob(writer->history, digest, out, NULL) == OK)
+		return OK;
+	out->len = begin;
+	return find_blob(writer, digest, out, diag);
+}
+
+/* Stores a blob, or records that it is unavailable. */
+static enum err
+store_blob(struct history_writer *writer, struct str digest, struct diag *diag)
+{
+	char name[SHA256_HEX_SIZE];
+	struct buf bytes = { 0 };
+	enum err e;
+
+	if (is_stored(writer, digest))
+		return OK;
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	e = find_blob(writer, digest, &bytes, diag);
+	if (e == OK || e == ERR_NOTFOUND) {
+		*diag = (struct diag){ 0 };
+		e = history_put_blob(writer->history, name, buf_str(&bytes), diag);
+	}
+	buf_fini(&bytes);
+	return e;
+}
+
+/* Stores the list last, so that a stored list has its documents. */
+static enum err
+store_list(struct history_writer *writer, struct str digest, struct diag *diag)
+{
+	struct catalog_document document;
+	struct buf bytes = { 0 };
+	struct str list;
+	enum err e;
+
+	if (is_stored(writer, digest))
+		return OK;
+	e = find_blob(writer, digest, &bytes, diag);
+	list = buf_str(&bytes);
+	while (e == OK && document_list_next(&list, &document))
+		e = store_blob(writer, document.sha256, diag);
+	buf_fini(&bytes);
+	return e != OK ? e : store_blob(writer, digest, diag);
+}
+
+void
+history_writer_store_layers(struct history_writer *writer, struct value layers)
+{
+	for (uint32_t i = 0; writer != NULL && layers.tag == VALUE_ARRAY && i < layers.len; i++) {
+		struct diag diag = { 0 };
+		struct row_layer layer;
+
+		/* A failure is retried and logged once a record refers to the blob. */
+		row_layer_read(layers.items[i], &layer);
+		if (is_digest(layer.sha256))
+			IGNORE_RESULT(store_blob(writer, layer.sha256, &diag));
+		if (is_digest(layer.documents))
+			IGNORE_RESULT(store_list(writer, layer.documents, &diag));
+	}
+}
+
+/* Stores the active bundles and the documents, and keeps them from being collected. */
+static enum err
+store_catalog(struct history_writer *writer, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct catalog catalog = { 0 };
+	enum err e = read_catalog(writer, arena, &catalog, diag);
+	size_t n_written = 0;
+
+	for (size_t i = 0; e == OK && i < catalog.bundles.n + catalog.documents.n; i++)
+		if (!is_stored(writer, catalog_blob(&catalog, i)) && n_written++ < BLOBS_PER_RUN)
+			e = store_blob(writer, catalog_blob(&catalog, i), diag);
+	arena_free(arena);
+	return e;
+}
+
+static enum err
+store_referenced(struct history_writer *writer, struct diag *diag)
+{
+	char digest[SHA256_HEX_SIZE];
+	enum err e = OK;
+
+	for (int i = 0;
+	     e == OK && i < BLOBS_PER_RUN && history_find_missing_blob(writer->history, digest);
+	     i++)
+		e = store_blob(writer, str_from_c(digest), diag);
 	return e;
 }
 
@@ -377,23 +601,12 @@ history_writer_find_blob(struct history_writer *writer, const char *digest, stru
 static bool
 store_missing_blobs(struct history_writer *writer)
 {
-	char digest[SHA256_HEX_SIZE];
+	struct diag diag = { 0 };
 
-	for (int i = 0; i < BLOBS_PER_RUN && history_find_missing_blob(writer->history, digest);
-	     i++) {
-		struct buf bytes = { 0 };
-		struct diag diag = { 0 };
-		enum err e = history_writer_find_blob(writer, digest, &bytes, &diag);
-
-		if (e == OK)
-			e = history_put_blob(writer->history, digest, buf_str(&bytes), &diag);
-		buf_fini(&bytes);
-		if (e != OK) {
-			log_warn("cannot store blob in history: error=%s", diag.text);
-			return false;
-		}
-	}
-	return true;
+	if (store_referenced(writer, &diag) == OK && store_catalog(writer, &diag) == OK)
+		return true;
+	log_warn("cannot store blob in history: error=%s", diag.text);
+	return false;
 }
 
 static void
@@ -405,9 +618,7 @@ run_maintenance(void *data)
 
 	if (now_ns >= writer->blobs_due_ns && !store_missing_blobs(writer))
 		writer->blobs_due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
-	MUST(pthread_mutex_lock(&writer->lock) == 0);
-	cache_expire(writer);
-	MUST(pthread_mutex_unlock(&writer->lock) == 0);
+	cache_expire(writer, now_ns);
 	if (now_ns < writer->due_ns)
 		return;
 	writer->due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
@@ -502,9 +713,8 @@ history_writer_close(struct history_writer *writer)
 	net_timer_free(writer->timer);
 	history_close(writer->history);
 	history_close(writer->rollups);
-	for (size_t i = 0; i < writer->cache.n; i++)
-		buf_fini(&writer->cache.items[i].json);
-	vec_fini(&writer->cache);
+	cache_expire(writer, INT64_MAX);
+	map_fini(&writer->cache);
 	MUST(pthread_mutex_destroy(&writer->lock) == 0);
 	arena_free(writer->arena);
 	mem_free(writer);

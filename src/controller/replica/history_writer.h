@@ -3,6 +3,7 @@
 #pragma once
 
 #include "controller/runtime/runtime.h"
+#include "decision/policy/policy_cache.h"
 #include "storage/history/history.h"
 #include "storage/state/state.h"
 
@@ -52,17 +53,17 @@ void history_writer_catch_up(struct history_writer *writer);
  * store thread. Accepts NULL. */
 void history_writer_skip_rollups(struct history_writer *writer);
 
-/* Caches the documents that a tick uses for up to a minute, because the state
- * may drop them before a decision refers to them. Thread-safe. */
-void history_writer_cache_documents(struct history_writer *writer, const char *digest,
-    struct value documents);
+/* Caches for a minute what `catalog` names and the history lacks, because the state may drop it
+ * before a decision refers to it. Thread-safe. Accepts NULL. */
+void history_writer_cache_catalog(struct history_writer *writer, const struct catalog *catalog,
+    struct blob_reader reader);
 
-/* Writes cached documents to disk. A worker calls this before it proposes a
- * decision that used them, because no other member may have them and this one
- * may crash. */
-void history_writer_store_documents(struct history_writer *writer, const char *digest);
+/* Writes the bundles and documents of a decision's `layers` to disk. A worker calls this before it
+ * proposes the decision, because no other member may have them and this one may crash. Accepts
+ * NULL. */
+void history_writer_store_layers(struct history_writer *writer, struct value layers);
 
-/* Appends the bundle archive or the JSON documents with `digest` from the cache
- * or the state. Leaves `ret` empty if neither has them. Thread-safe. */
-MUST_CHECK enum err history_writer_find_blob(struct history_writer *writer, const char *digest,
-    struct buf *ret, struct diag *diag);
+/* Appends an archive, a document list or a document from the history, the cache or the state.
+ * Returns ERR_NOTFOUND if none has it. It checks no role. Thread-safe. */
+MUST_CHECK enum err history_writer_read_blob(struct history_writer *writer, struct str digest,
+    struct buf *out, struct diag *diag);

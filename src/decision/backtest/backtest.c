@@ -77,11 +77,8 @@ static enum err
 add_checkpoint(struct backtest *c, const struct row_checkpoint *checkpoint, struct diag *diag)
 {
 	int64_t tick_s = checkpoint->tick / NS_PER_S;
-	enum err e;
+	enum err e = add_map(c, tick_s, CHANGE_OBSERVED, checkpoint->observed, diag);
 
-	IGNORE_RESULT(snprintf(c->external, sizeof(c->external), STR_FMT,
-	    STR_ARG(checkpoint->external)));
-	e = add_map(c, tick_s, CHANGE_OBSERVED, checkpoint->observed, diag);
 	return e != OK ? e : add_map(c, tick_s, CHANGE_QUERIED, checkpoint->queried, diag);
 }
 
@@ -106,12 +103,6 @@ backtest_lacks_decision(const struct backtest *c, struct str key)
 	const struct backtest_target *target = map_get(&c->targets_by_key, key);
 
 	return target != NULL && !target->decided;
-}
-
-const char *
-backtest_external_digest(const struct backtest *c)
-{
-	return c->external;
 }
 
 static void
@@ -363,8 +354,8 @@ timeline_point(const struct backtest *c, int64_t tick_s)
 	return MAX(MIN(point, (int64_t)BACKTEST_POINTS) - 1, (int64_t)0);
 }
 
-static bool
-has_time(struct backtest *c)
+bool
+backtest_has_time(struct backtest *c)
 {
 	c->timed_out |= c->options.should_continue != NULL && !c->options.should_continue();
 	return !c->timed_out;
@@ -375,12 +366,12 @@ static bool
 decide_all(struct backtest *c)
 {
 	for (size_t i = 0; i < c->n_targets; i++) {
-		if (!has_time(c))
+		if (!backtest_has_time(c))
 			return false;
 		decide(c, &c->targets[i]);
 	}
 	for (size_t i = 0; i < c->circuits.n; i++) {
-		if (!has_time(c))
+		if (!backtest_has_time(c))
 			return false;
 		evaluate_circuit(c, &c->circuits.items[i]);
 	}
@@ -390,7 +381,7 @@ decide_all(struct backtest *c)
 static void
 tick(struct backtest *c, int64_t tick_s)
 {
-	if (!has_time(c))
+	if (!backtest_has_time(c))
 		return;
 	c->to_point = timeline_point(c, tick_s);
 	c->from_point = MIN(c->to_point,
@@ -476,8 +467,8 @@ backtest_end(struct backtest *c)
 
 /* Lifecycle and results */
 
-static double *
-points_new(struct arena *arena)
+double *
+backtest_points_new(struct arena *arena)
 {
 	double *points = arena_array(arena, BACKTEST_POINTS, sizeof(*points));
 
@@ -494,9 +485,9 @@ target_init(struct backtest *c, struct backtest_target *target, struct value row
 	target->key = target->row.key;
 	target->recorded.replicas = (uint32_t)MIN(target->row.desired,
 	    (uint64_t)SCALE_REPLICAS_MAX);
-	target->recorded.points = points_new(c->arena);
-	target->candidate.points = points_new(c->arena);
-	target->baseline.points = points_new(c->arena);
+	target->recorded.points = backtest_points_new(c->arena);
+	target->candidate.points = backtest_points_new(c->arena);
+	target->baseline.points = backtest_points_new(c->arena);
 	IGNORE_RESULT(map_put(&c->targets_by_key, target->key, target));
 }
 

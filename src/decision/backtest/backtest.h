@@ -15,7 +15,7 @@
  *   backtest_judge        for a rollout
  *
  * The module does no I/O, reads no clock and is not thread-safe. `regent
- * replay` and the leader's rollout analysis use it. */
+ * policy replay` and the leader's rollout analysis use it. */
 #pragma once
 
 #include "decision/driver/driver.h"
@@ -123,8 +123,6 @@ MUST_CHECK enum err backtest_add_history(struct backtest *backtest, struct value
     struct diag *diag);
 /* Returns true if `key` is a target for which no decision has been added yet. */
 bool backtest_lacks_decision(const struct backtest *backtest, struct str key);
-/* Returns the digest of the external documents at the last checkpoint, or "". */
-const char *backtest_external_digest(const struct backtest *backtest);
 
 /* The bundles and documents on both sides. Usually they differ only in the bundle of `scope`. */
 struct backtest_layers {
@@ -144,6 +142,9 @@ void backtest_begin(struct backtest *backtest, const struct policy *baseline,
  * ERR_CORRUPT for a truncated or unexpected block. */
 MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest, struct str records,
     struct diag *diag);
+
+/* Returns false once `should_continue` has, which makes the result partial. */
+bool backtest_has_time(struct backtest *backtest);
 
 /* Evaluates the remaining ticks. */
 void backtest_end(struct backtest *backtest);

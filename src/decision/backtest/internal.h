@@ -21,7 +21,6 @@ struct backtest {
 	VEC(struct backtest_circuit) circuits;
 	struct map targets_by_key; /* Maps keys to entries of `targets`. */
 	struct change_log changes;
-	char external[SHA256_HEX_SIZE];
 	struct window_store *windows;
 	struct tick tick;
 	const struct policy *baseline; /* That of the whole scope, for the verdict. */
@@ -35,3 +34,6 @@ struct backtest {
 	bool has_metrics; /* Any object had some. */
 	struct backtest_coverage coverage;
 };
+
+/* Returns the points of a timeline in `arena`, all of them unknown. */
+double *backtest_points_new(struct arena *arena);

@@ -351,8 +351,7 @@ restore_tick(const struct policy *policy, const struct row_decision *decision,
 	struct tick tick = tick_init(windows, decision->tick, MAX(recording->period, NS_PER_S),
 	    &(struct policy_active){ .policy = policy,
 		.version = decision->version,
-		.activation = decision->activation,
-		.external = arena_strndup(arena, decision->external.p, decision->external.len) });
+		.activation = decision->activation });
 	struct value_pair *queried = arena_array(arena, 1, sizeof(*queried));
 
 	*queried = (struct value_pair){ value_string(decision->key), recording->queried };

@@ -174,7 +174,7 @@ policy_recorded_layers(const struct policy *policy)
 struct policy_active
 policy_as_active(const struct policy *policy)
 {
-	struct policy_active active = { .policy = policy, .external = "" };
+	struct policy_active active = { .policy = policy };
 
 	for (int level = LEVEL_GLOBAL; level >= 0; level--) {
 		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
@@ -185,46 +185,6 @@ policy_as_active(const struct policy *policy)
 		active.activation = MAX(active.activation, layer->activation);
 	}
 	return active;
-}
-
-static const struct policy_layer *
-innermost_layer(const struct policy *policy)
-{
-	int level = 0;
-
-	while (policy->layers[level] == NULL)
-		level++;
-	return &policy->layers[level]->info;
-}
-
-struct rego_policy *
-policy_rego(const struct policy *policy)
-{
-	return innermost_layer(policy)->rego;
-}
-
-struct value
-policy_data(const struct policy *policy)
-{
-	return innermost_layer(policy)->data;
-}
-
-const struct rego_precomputed *
-policy_precomputed(const struct policy *policy)
-{
-	return innermost_layer(policy)->precomputed;
-}
-
-const char *
-policy_scaling(const struct policy *policy)
-{
-	return innermost_layer(policy)->scaling;
-}
-
-const char *
-policy_circuit(const struct policy *policy)
-{
-	return innermost_layer(policy)->circuit;
 }
 
 const struct rule_set *

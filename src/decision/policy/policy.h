@@ -107,22 +107,8 @@ bool policy_has_same_layers(const struct policy *a, const struct policy *b);
  * the result. `policy` may be NULL. */
 struct value policy_recorded_layers(const struct policy *policy);
 
-/* Returns the compiled modules, which the policy owns. */
-struct rego_policy *policy_rego(const struct policy *policy);
-
 /* Returns the rules of all layers, which the policy owns. The set is empty if `policy` is NULL. */
 const struct rule_set *policy_rule_set(const struct policy *policy);
-
-/* Returns the data document, which the policy owns. */
-struct value policy_data(const struct policy *policy);
-
-/* Returns the precomputed rule results, which the policy owns. */
-const struct rego_precomputed *policy_precomputed(const struct policy *policy);
-/* Returns the entry point for targets, such as "data.scaling". */
-const char *policy_scaling(const struct policy *policy);
-
-/* Returns the entry point for circuits, such as "data.circuit". */
-const char *policy_circuit(const struct policy *policy);
 
 /* Validates a spec and its settings before it is committed. Returns ERR_INVAL with the
  * offending key, and suggests the closest name for an unknown key. */
@@ -140,7 +126,6 @@ uint64_t policy_seed(struct str key, int64_t tick_ns);
 struct policy_active {
 	const struct policy *policy; /* NULL if no bundle is active. */
 	uint64_t version, activation; /* As from policy_as_active(); 0 = none. */
-	const char *external; /* Digest of data.external; NULL or "" = none. */
 };
 
 /* Returns `policy`, which may be NULL, with the version of its innermost layer and the latest

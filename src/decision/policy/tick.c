@@ -376,7 +376,6 @@ object_row(struct object *object, bool memory_only,
 {
 	const struct tick *tick = object->tick;
 	const struct policy *policy = tick->active.policy;
-	const char *external = tick->active.external;
 	struct row_proposed_decision_values row = *extra;
 
 	row.activation = value_number_from_u64(object->arena, tick->active.activation);
@@ -389,8 +388,6 @@ object_row(struct object *object, bool memory_only,
 		row.override_expired = value_bool(true);
 	if (object->stop->known)
 		row.stop = value_int(object->stop->time);
-	if (external != NULL && external[0] != '\0')
-		row.external = value_string_c(arena_strdup(object->arena, external));
 	row.key = value_string(object->key);
 	row.kind = row_enum_value(ROW_ENUM_object,
 	    object->circuit != NULL ? ROW_CIRCUIT : ROW_TARGET);

@@ -316,6 +316,7 @@ active_segment(const struct history *history)
 								  vec_last(&history->segments);
 
 	return last != NULL && !last->compressed && last->record_bytes < SEGMENT_ROTATE_BYTES &&
+		last->blobs.n < SEGMENT_ROTATE_BLOBS &&
 		history->last.time_ns - last->first.time_ns < SEGMENT_ROTATE_S * NS_PER_S ?
 	    last :
 	    NULL;
@@ -398,12 +399,69 @@ history_write(struct history *history, struct diag *diag)
 
 /* Blobs */
 
+/* Finds a stored document list that a segment has not read yet. */
+static bool
+find_unread_list(struct history *history, char ret[SHA256_HEX_SIZE])
+{
+	struct map_entry *e;
+	bool found = false;
+
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	for (size_t i = 0; !found && i < history->segments.n; i++) {
+		const struct map *lists = &history->segments.items[i]->unread_lists;
+
+		for (size_t k = 0; !found && (e = map_next(lists, &k)) != NULL;) {
+			const struct history_blob *blob = map_get(&history->blobs, e->key);
+
+			found = blob != NULL && blob->bytes != 0;
+			if (found)
+				memcpy(ret, blob->digest, SHA256_HEX_SIZE);
+		}
+	}
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	return found;
+}
+
+static void
+add_listed_blobs(struct history_segment *segment, struct str list)
+{
+	ptrdiff_t end;
+
+	while ((end = str_find(list, STR("\n"), 0)) >= DIGEST_BYTES) {
+		segment_add_blob(segment, str_from(list.p, DIGEST_BYTES));
+		list = str_from(list.p + end + 1, list.len - (size_t)end - 1);
+	}
+}
+
+void
+history_read_lists(struct history *history)
+{
+	char digest[SHA256_HEX_SIZE];
+	struct buf list = { 0 };
+
+	while (find_unread_list(history, digest)) {
+		buf_clear(&list);
+		if (history_get_blob(history, str_from_c(digest), &list, NULL) != OK)
+			buf_clear(&list);
+		MUST(pthread_mutex_lock(&history->lock) == 0);
+		for (size_t i = 0; i < history->segments.n; i++) {
+			struct history_segment *segment = history->segments.items[i];
+
+			if (map_delete(&segment->unread_lists, str_from_c(digest)) != NULL)
+				add_listed_blobs(segment, buf_str(&list));
+		}
+		MUST(pthread_mutex_unlock(&history->lock) == 0);
+	}
+	buf_fini(&list);
+}
+
 bool
 history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE])
 {
 	struct map_entry *e;
 	bool found = false;
 
+	history_read_lists(history);
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	for (size_t i = history->segments.n;
 	     !found && i-- > 0 && !history->segments.items[i]->compressed;) {

@@ -8,7 +8,10 @@
  *
  *   DIRECTORY/NUMBER         log segment, named by its first record
  *   DIRECTORY/NUMBER.pack    segment that is sorted and compressed as a whole
- *   DIRECTORY/named/DIGEST   blob (bundle or documents) that records reference
+ *   DIRECTORY/named/DIGEST   blob: a bundle, a document list or a document
+ *
+ * A record references bundles and document lists. Each line of such a list starts
+ * with the digest of a document, which is retained as long as that record.
  *
  * To read a region's decisions since yesterday:
  *
@@ -52,7 +55,7 @@ enum {
 enum {
 	HISTORY_KEY_MAX = 1024, /* bytes */
 	HISTORY_BODY_MAX = 1 << 20, /* bytes; larger records are dropped */
-	HISTORY_BLOB_REFS = 2, /* blobs per record: bundle and documents */
+	HISTORY_DIGESTS_MAX = 8, /* bundles of a record, and its document lists */
 	HISTORY_BLOB_MAX = 64 << 20, /* bytes of a blob */
 };
 
@@ -64,7 +67,8 @@ struct history_record {
 	uint32_t position;
 	int64_t time_ns; /* commit time */
 	struct str key; /* object key; "*" = none */
-	struct str blobs[HISTORY_BLOB_REFS]; /* digests of referenced blobs; "" = none */
+	/* The referenced blobs, as hexadecimal digests without separators. */
+	struct str bundles, document_lists;
 	struct str body;
 };
 
@@ -100,8 +104,8 @@ MUST_CHECK enum err history_compact(struct history *history, int64_t now_ns, str
 /* Deletes the oldest segments and their blobs to free `bytes` of disk space, but keeps
  * at least `keep_bytes` of segments. Returns the bytes freed. Thread-safe. */
 uint64_t history_reclaim(struct history *history, uint64_t bytes, uint64_t keep_bytes);
-/* Finds a blob that records reference but that is not stored. Returns false if
- * there is none. */
+/* Finds a blob that records or their stored document lists reference, but that is
+ * not stored. Returns false if there is none. */
 bool history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE]);
 /* Returns true if the blob is stored, and protects it from the next garbage
  * collection. */
@@ -117,12 +121,18 @@ MUST_CHECK enum err history_put_blob(struct history *history, const char *digest
 struct history_query {
 	struct str key; /* object key; "" = all */
 	struct str region; /* region; "" = all */
-	struct str blob; /* digest of a referenced blob; "" = all */
 	unsigned kinds; /* mask of 1 << kind; 0 = all */
 	int64_t from_ns, to_ns; /* from <= time < to; to 0 = no limit */
 	uint64_t after; /* only records after this number */
 	bool newest_first; /* reverses the order and `after`, unless that is 0 */
 };
+
+/* Converts a client's time in seconds to one for a query, saturating. */
+static inline int64_t
+history_time_ns(int64_t seconds)
+{
+	return MIN(MAX(seconds, (int64_t)0), INT64_MAX / NS_PER_S - 1) * NS_PER_S;
+}
 
 struct history_reader;
 
@@ -135,8 +145,7 @@ bool history_next(struct history_reader *reader, struct history_record *ret);
 /* Frees the reader. Accepts NULL. */
 void history_reader_free(struct history_reader *reader);
 
-/* Appends a blob (a bundle archive or JSON documents) to `ret`. Returns
- * ERR_NOTFOUND if it is not stored. */
+/* Appends a blob to `ret`. Returns ERR_NOTFOUND if it is not stored. */
 MUST_CHECK enum err history_get_blob(struct history *history, struct str digest, struct buf *ret,
     struct diag *diag);
 

@@ -14,7 +14,9 @@ enum {
 	SEGMENT_ROTATE_BYTES = 8 << 20, /* bytes of records at which a segment is rotated */
 	SEGMENT_ROTATE_S = 6 * 3600, /* age at which a segment is rotated */
 	SEGMENT_BYTES_MAX = SEGMENT_ROTATE_BYTES + 2 * (BATCH_BYTES + HISTORY_BODY_MAX),
-	SEGMENT_BLOBS_MAX = 4096, /* blob references tracked per segment */
+	SEGMENT_ROTATE_BLOBS = 16384, /* referenced blobs at which a segment is rotated */
+	SEGMENT_BLOBS_MAX = 3 * SEGMENT_ROTATE_BLOBS, /* blob references tracked per segment */
+	DIGEST_BYTES = SHA256_HEX_SIZE - 1,
 	FRAME_BYTES = 512 << 10, /* uncompressed bytes per zstd frame */
 	HISTORY_PATH_MAX = 4200,
 };
@@ -68,6 +70,8 @@ struct history_segment {
 	uint64_t record_bytes; /* of a log segment, before compression */
 	bool compressed; /* sorted and compressed as a whole; otherwise a log segment */
 	struct map blobs; /* digests of referenced blobs; owns its keys */
+	/* Those keys that are document lists whose documents are not yet among `blobs`. */
+	struct map unread_lists;
 };
 
 /* The records of a segment, loaded into memory. */
@@ -81,6 +85,8 @@ void loaded_fini(struct loaded_segment *loaded);
 
 /* Adds a record to the segment's summary. */
 void segment_add_record(struct history_segment *segment, const struct history_record *record);
+/* Adds a digest to the segment's references. */
+void segment_add_blob(struct history_segment *segment, struct str digest);
 /* Merges the summary `more`, which covers later records, into `segment`, and
  * empties it. */
 void segment_merge(struct history_segment *segment, struct history_segment *more);
@@ -128,6 +134,9 @@ struct history {
 	int64_t evicted_ns; /* as in struct history_counts */
 	bool failing;
 };
+
+/* Makes the segments reference the documents of their stored document lists. */
+void history_read_lists(struct history *history);
 
 /* Formats the path of a segment. */
 void history_path(const struct history *history, uint64_t number, bool compressed,

@@ -17,8 +17,7 @@ static bool
 may_match(const struct history_segment *segment, const struct history_query *query)
 {
 	if (segment->last.time_ns < query->from_ns || segment->first.time_ns >= query->to_ns ||
-	    (query->kinds != 0 && (segment->kinds & query->kinds) == 0) ||
-	    (query->blob.len != 0 && !map_has(&segment->blobs, query->blob)))
+	    (query->kinds != 0 && (segment->kinds & query->kinds) == 0))
 		return false;
 	return query->newest_first ? query->after == 0 || segment->first.number < query->after :
 				     segment->last.number > query->after;
@@ -40,7 +39,6 @@ history_read(struct history *history, const struct history_query *query)
 	reader->query = *query;
 	reader->query.key = copy_str(query->key);
 	reader->query.region = copy_str(query->region);
-	reader->query.blob = copy_str(query->blob);
 	if (query->to_ns == 0)
 		reader->query.to_ns = INT64_MAX;
 	MUST(pthread_mutex_lock(&history->lock) == 0);
@@ -63,7 +61,6 @@ history_reader_free(struct history_reader *reader)
 		return;
 	mem_free((char *)(uintptr_t)reader->query.key.p);
 	mem_free((char *)(uintptr_t)reader->query.region.p);
-	mem_free((char *)(uintptr_t)reader->query.blob.p);
 	vec_fini(&reader->segments);
 	loaded_fini(&reader->loaded);
 	mem_free(reader);
@@ -110,9 +107,6 @@ matches(const struct history_query *query, const struct history_record *record)
 		return false;
 	if (query->newest_first ? query->after != 0 && record->number >= query->after :
 				  record->number <= query->after)
-		return false;
-	if (query->blob.len != 0 && !str_eq(record->blobs[0], query->blob) &&
-	    !str_eq(record->blobs[1], query->blob))
 		return false;
 	if (query->key.len != 0)
 		return str_eq(record->key, query->key);

@@ -3,7 +3,7 @@
  *
  *   batch:  "RGHZ" | length (4) | SHA-256 prefix (8) | zstd frame of records
  *   record: length (4) | kind (1) | number, timeline, revision, time (8 each) |
- *           position (4) | key | blob digests | body
+ *           position (4) | key | bundles | document lists | body
  *   string: length (4) | bytes
  *
  * A later version may append to a record.
@@ -82,8 +82,8 @@ record_put(const struct history_record *record, struct buf *out)
 	buf_add_u64(out, (uint64_t)record->time_ns);
 	buf_add_u32(out, record->position);
 	text_put(record->key, out);
-	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
-		text_put(record->blobs[i], out);
+	text_put(record->bundles, out);
+	text_put(record->document_lists, out);
 	text_put(record->body, out);
 	bytes_put_u64(size, out->len - begin - 4);
 	memcpy(out->data + begin, size + 4, 4);
@@ -103,8 +103,8 @@ history_record_decode(struct str *bytes, struct history_record *ret)
 	ret->time_ns = (int64_t)decoder_u64(&rest);
 	ret->position = decoder_u32(&rest);
 	ret->key = decoder_string(&rest, HISTORY_KEY_MAX);
-	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
-		ret->blobs[i] = decoder_string(&rest, SHA256_HEX_SIZE - 1);
+	ret->bundles = decoder_string(&rest, HISTORY_DIGESTS_MAX * DIGEST_BYTES);
+	ret->document_lists = decoder_string(&rest, HISTORY_DIGESTS_MAX * DIGEST_BYTES);
 	ret->body = decoder_string(&rest, HISTORY_BODY_MAX);
 	if (all.bad || rest.bad || (unsigned char)kind.p[0] >= HISTORY__COUNT || ret->number == 0)
 		return false;

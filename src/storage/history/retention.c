@@ -21,6 +21,25 @@ find_log_segment(struct history *history)
 	return number;
 }
 
+/* Copies a segment's references, because its records do not name the documents. */
+static void
+copy_references(struct history *history, uint64_t number, struct history_segment *ret)
+{
+	struct map_entry *e;
+
+	history_read_lists(history);
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	for (size_t i = 0; i < history->segments.n; i++) {
+		const struct history_segment *segment = history->segments.items[i];
+
+		if (segment->first.number != number)
+			continue;
+		for (size_t k = 0; (e = map_next(&segment->blobs, &k)) != NULL;)
+			segment_add_blob(ret, e->key);
+	}
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+}
+
 static enum err
 compress_segment(struct history *history, uint64_t number, struct diag *diag)
 {
@@ -38,6 +57,7 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 		buf_clear(&file);
 		for (size_t i = 0; i < loaded.records.n; i++)
 			segment_add_record(&all, &loaded.records.items[i]);
+		copy_references(history, number, &all);
 		segment_compress(&all, &loaded, &file);
 		e = file_write_atomic(compressed_path, file.data, file.len, diag);
 	}
@@ -182,6 +202,7 @@ history_compact(struct history *history, int64_t now_ns, struct diag *diag)
 
 	MUST(pthread_mutex_lock(&history->compact_lock) == 0);
 	e = compress_segments(history, diag);
+	history_read_lists(history);
 	enforce_retention(history, now_ns);
 	MUST(pthread_mutex_unlock(&history->compact_lock) == 0);
 	return e;

@@ -43,13 +43,28 @@ record_id(const struct history_record *record)
 }
 
 static void
-add_blob_ref(struct history_segment *segment, struct str name)
+add_reference(struct history_segment *segment, struct str name, bool is_unread_list)
 {
 	if (name.len == 0 || segment->blobs.n >= SEGMENT_BLOBS_MAX ||
 	    map_has(&segment->blobs, name))
 		return;
 	name = str_from(mem_memdup0(name.p, name.len), name.len);
 	IGNORE_RESULT(map_put(&segment->blobs, name, segment));
+	if (is_unread_list)
+		IGNORE_RESULT(map_put(&segment->unread_lists, name, segment));
+}
+
+static void
+add_references(struct history_segment *segment, struct str digests, bool are_lists)
+{
+	for (size_t at = 0; at + DIGEST_BYTES <= digests.len; at += DIGEST_BYTES)
+		add_reference(segment, str_from(digests.p + at, DIGEST_BYTES), are_lists);
+}
+
+void
+segment_add_blob(struct history_segment *segment, struct str digest)
+{
+	add_reference(segment, digest, false);
 }
 
 void
@@ -59,8 +74,8 @@ segment_add_record(struct history_segment *segment, const struct history_record 
 		segment->first = record_id(record);
 	segment->last = record_id(record);
 	segment->kinds |= 1u << record->kind;
-	for (size_t i = 0; i < HISTORY_BLOB_REFS; i++)
-		add_blob_ref(segment, record->blobs[i]);
+	add_references(segment, record->bundles, false);
+	add_references(segment, record->document_lists, true);
 }
 
 void
@@ -76,7 +91,7 @@ segment_merge(struct history_segment *segment, struct history_segment *more)
 	segment->records += more->records;
 	segment->kinds |= more->kinds;
 	for (size_t i = 0; (e = map_next(&more->blobs, &i)) != NULL;)
-		add_blob_ref(segment, e->key);
+		add_reference(segment, e->key, map_has(&more->unread_lists, e->key));
 	segment_fini(more);
 }
 
@@ -88,6 +103,7 @@ segment_fini(struct history_segment *segment)
 	for (size_t i = 0; (e = map_next(&segment->blobs, &i)) != NULL;)
 		mem_free((char *)(uintptr_t)e->key.p);
 	map_fini(&segment->blobs);
+	map_fini(&segment->unread_lists);
 	*segment = (struct history_segment){ .bytes = 0 };
 }
 
@@ -241,7 +257,7 @@ read_summary(struct history_decoder *index, struct history_segment *ret, struct 
 	segment.last = read_record_id(index);
 	n = decoder_u32(index);
 	for (uint32_t i = 0; i < n && !index->bad; i++)
-		add_blob_ref(&segment, decoder_string(index, SHA256_HEX_SIZE - 1));
+		segment_add_blob(&segment, decoder_string(index, DIGEST_BYTES));
 	*ret = segment;
 	if (!index->bad && segment.records != 0)
 		return OK;

@@ -131,15 +131,10 @@ check_circuit(const struct decision_ctx *d, bool overridden)
 	return reason;
 }
 
-struct expected_layer {
-	uint64_t activation;
-	struct str sha256;
-};
-
-/* Lists the bundles that decide about the object now, outermost first, and returns their number.
+/* Lists the activations of the bundles that decide about the object now, outermost first, and returns their number.
  * The candidate that controls the object replaces its scope's bundle, unless it is paused. */
 static size_t
-expected_layers(const struct decision_ctx *d, struct expected_layer ret[SCOPE_LEVELS])
+expected_activations(const struct decision_ctx *d, uint64_t ret[SCOPE_LEVELS])
 {
 	bool is_paused = false;
 	size_t n = 0;
@@ -149,9 +144,9 @@ expected_layers(const struct decision_ctx *d, struct expected_layer ret[SCOPE_LE
 		const struct row_rollout *rollout = &active->rollout;
 
 		if (!is_paused && state_rollout_controls(rollout, d->row.key, d->object))
-			ret[n++] = (struct expected_layer){ rollout->activation, rollout->sha256 };
+			ret[n++] = rollout->activation;
 		else if (active->version != 0)
-			ret[n++] = (struct expected_layer){ active->activation, active->sha256 };
+			ret[n++] = active->activation;
 		is_paused |= state_rollout_pauses_inner(rollout);
 	}
 	return n;
@@ -161,19 +156,18 @@ expected_layers(const struct decision_ctx *d, struct expected_layer ret[SCOPE_LE
 static bool
 has_current_layers(const struct decision_ctx *d)
 {
-	struct expected_layer layers[SCOPE_LEVELS];
+	uint64_t expected[SCOPE_LEVELS];
 	struct value listed = d->row.activations;
-	size_t n = expected_layers(d, layers);
+	size_t n = expected_activations(d, expected);
 	size_t n_listed = listed.tag == VALUE_ARRAY ? listed.len : 0;
 	uint64_t latest = 0;
 
 	if (n_listed != (n > 1 ? n : 0))
 		return false;
 	for (size_t i = 0; i < n; i++) {
-		if (n_listed != 0 &&
-		    !value_eq(listed.items[i], value_int((int64_t)layers[i].activation)))
+		if (n_listed != 0 && !value_eq(listed.items[i], value_int((int64_t)expected[i])))
 			return false;
-		latest = MAX(latest, layers[i].activation);
+		latest = MAX(latest, expected[i]);
 	}
 	return d->row.activation == latest;
 }
@@ -355,13 +349,10 @@ previous_value(struct apply *a, const struct decision_ctx *d, struct value *ret)
 static struct value
 decision_row(struct apply *a, const struct decision_ctx *d, struct value before)
 {
-	struct expected_layer layers[SCOPE_LEVELS];
-	size_t n = expected_layers(d, layers);
-
 	return ROW_REWRITE(a->arena, d->raw, decision, .memory_only = VALUE_NIL,
 	    .memory = VALUE_NIL, .baseline = VALUE_NIL, .revision = wire_u64(a->arena, a->revision),
 	    .from = wire_u64(a->arena, d->row.revision), .time = value_int(a->time),
-	    .sha256 = n != 0 ? value_string(layers[n - 1].sha256) : VALUE_UNDEF, .before = before);
+	    .before = before);
 }
 
 static struct store_key

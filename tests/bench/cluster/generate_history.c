@@ -123,7 +123,6 @@ add_record(struct generator *gen, enum history_kind kind, const char *key, int64
 		.revision = ++gen->revision,
 		.time_ns = time_ns,
 		.key = str_from_c(key),
-		.blobs = { STR(""), STR("") },
 		.body = buf_str(&body) });
 	buf_fini(&body);
 }

@@ -346,8 +346,7 @@ record_decision(struct replay *r, struct value before, const struct pipeline_obs
 {
 	struct history_record record = { .number = history_stats.chapter.records + 1,
 		.time_ns = r->tick.tick_ns,
-		.key = str_from_c(r->key),
-		.blobs = { STR(""), STR("") } };
+		.key = str_from_c(r->key) };
 	struct buf body = { 0 };
 	struct value tape;
 

@@ -69,7 +69,7 @@ READS = {
             "health local",
             "dashboard agents",
             "dashboard bundles",
-            "history metrics",
+            "history replay",
         ),
         [{}],
     ),
@@ -99,8 +99,8 @@ READS = {
     "data show": [{"path": "shop/doc"}, {"path": "shop/doc", "version": 1}],
     "data history": [{"path": "shop/doc"}],
     "explain": [{}, {"at": 2**32}],
-    "history": [{"with_inputs": True, "checkpoints": True}],
-    "history blob": [{"version": 1}, {"digest": DIGEST}],
+    "history": [{"with_inputs": True}],
+    "backtest": [{"version": 1, "period_s": 60}],
     "report": [{"period_s": 3600}, {"period_s": 2**62, "namespace": "shop2"}],
     "watch": [{"since": 0}],
 }
@@ -490,7 +490,8 @@ def test_markers_are_visible_with_a_global_role(fleet):
         "cluster status",
         "member status",
         "rollout list",
-        "history metrics",
+        "backtest",
+        "history replay",
         "dashboard history",
     }
     with User(fleet, "auditor", "viewer") as user:

@@ -37,9 +37,9 @@ TEST_FIXTURE(begin, end);
 
 /* Returns a tick's rows as "REGION N_TARGETS", with "!" after full ones. */
 static const char *
-summarize(int64_t tick_s, const char *external)
+summarize(int64_t tick_s)
 {
-	const struct checkpoint_region regions[] = { { "eu", 1, external }, { "us", 2, "" } };
+	const char *const regions[] = { "eu", "us" };
 	const struct checkpoint_target targets[] = { { STR("eu/a/deployment/web"), &observed[0],
 							 queried },
 		{ STR("eu/a/deployment/www"), &observed[1], VALUE_UNDEF },
@@ -63,34 +63,32 @@ summarize(int64_t tick_s, const char *external)
 
 TEST(delta_has_only_changes)
 {
-	assert_string_equal(summarize(HOUR, ""), "eu 2! us 1! ");
-	assert_string_equal(summarize(HOUR + 10, ""), "");
-	assert_string_equal(summarize(HOUR + 60, ""), "");
+	assert_string_equal(summarize(HOUR), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR + 10), "");
+	assert_string_equal(summarize(HOUR + 60), "");
 	observed[1].replicas = 9;
-	assert_string_equal(summarize(HOUR + 90, ""), "");
-	assert_string_equal(summarize(HOUR + 120, ""), "eu 1 ");
+	assert_string_equal(summarize(HOUR + 90), "");
+	assert_string_equal(summarize(HOUR + 120), "eu 1 ");
 	observed[2].known = false;
-	assert_string_equal(summarize(HOUR + 180, ""), "us 1 ");
+	assert_string_equal(summarize(HOUR + 180), "us 1 ");
 	queried = value_object_from((struct value_pair[]){ { value_string_c("depth"),
 					value_int(7) } },
 	    1);
-	assert_string_equal(summarize(HOUR + 240, ""), "eu 1 ");
-	assert_string_equal(summarize(HOUR + 300, "other documents"), "eu 0 ");
-	assert_string_equal(summarize(HOUR + 360, "other documents"), "");
-	assert_string_equal(summarize(HOUR + 3600, ""), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR + 240), "eu 1 ");
+	assert_string_equal(summarize(HOUR + 3600), "eu 2! us 1! ");
 }
 
 TEST(new_leader_writes_a_full_checkpoint)
 {
-	assert_string_equal(summarize(HOUR, ""), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR), "eu 2! us 1! ");
 	checkpointer_reset(&checkpointer);
-	assert_string_equal(summarize(HOUR + 60, ""), "eu 2! us 1! ");
+	assert_string_equal(summarize(HOUR + 60), "eu 2! us 1! ");
 }
 
 TEST(large_region_is_split_into_rows)
 {
 	enum { N = 2 * CHECKPOINT_TARGETS_MAX + 1 };
-	const struct checkpoint_region region = { "eu", 1, "" };
+	const char *const region = "eu";
 	struct checkpoint_target *targets = arena_array(arena, N, sizeof(*targets));
 	struct row_checkpoint row;
 	struct value rows;

@@ -169,8 +169,8 @@ TEST(close_leaves_pending_blobs_to_the_next_start)
 	const char *digest = upload(m.f, 'a', 1000);
 	const char *path = arena_printf(m.f->arena, "%s/history/named/%s", dir, digest);
 
-	push(m.f, "eu", 'a', true);
 	start();
+	push(m.f, "eu", 'a', true);
 	does(m.f, STATE_DECIDE,
 	    json(m.f,
 		"{\"rows\":[{\"kind\":\"target\",\"key\":\"" WEB "\","
@@ -198,7 +198,7 @@ TEST(gap_produces_a_note)
 	expect_outcome(OK, "this member was down before");
 }
 
-/* Checkpoints are stored between decisions, but are listed only on request. */
+/* Checkpoints are stored between decisions, and are not listed. */
 TEST(checkpoints_are_stored_in_order)
 {
 	const struct history_query query = { .region = STR("eu") };
@@ -230,27 +230,39 @@ TEST(checkpoints_are_stored_in_order)
 	assert_true(history_next(reader, &record));
 	assert_false(history_next(reader, &record));
 	history_reader_free(reader);
-	send_command("{\"cmd\":\"history\",\"args\":{\"checkpoints\":true,\"with_inputs\":true}}",
-	    STR(""));
-	run_jobs();
-	expect_outcome(OK, NULL);
-	assert_int_equal(m.response.result.len, 3);
 }
 
-TEST(unreferenced_blob_is_not_served)
+/* A tick may use a document that the state drops before the decision is applied. */
+TEST(cached_catalog_outlives_the_state)
 {
-	char digest[SHA256_HEX_SIZE];
+	struct blob_set blobs = { .arena = m.f->arena };
+	char digest[SHA256_HEX_SIZE], list_digest[SHA256_HEX_SIZE];
+	struct catalog catalog = { 0 };
+	struct buf found = { 0 };
+	struct str list;
 
 	start();
-	decide(WEB, 10, 2, "");
-	sha256_hex("secret", 6, digest);
-	send_command(arena_printf(m.f->arena,
-			 "{\"cmd\":\"history blob\",\"args\":"
-			 "{\"region\":\"eu\",\"digest\":\"%s\"}}",
-			 digest),
-	    STR(""));
-	run_jobs();
-	expect_outcome(ERR_NOTFOUND, "no retained decision");
+	sha256_hex("12", 2, digest);
+	blob_set_add(&blobs, str_from_c(digest), STR("12"));
+	catalog_set_document(m.f->arena, &catalog,
+	    (struct catalog_document){ GLOBAL_SCOPE, STR("shared/limit"), str_from_c(digest) });
+	list = catalog_document_list(m.f->arena, &catalog, scope_parse(STR("eu/shop")));
+	sha256_hex(list.p, list.len, list_digest);
+	history_writer_cache_catalog(m.replica.history, &catalog, blob_set_reader(&blobs));
+	history_writer_store_layers(m.replica.history,
+	    json(m.f, "[{\"scope\":\"eu/shop\",\"documents\":\"%s\"}]", list_digest));
+	stop();
+	start();
+	assert_int_equal(history_writer_read_blob(m.replica.history, str_from_c(digest), &found,
+			     NULL),
+	    OK);
+	assert_int_equal(history_writer_read_blob(m.replica.history, str_from_c(list_digest),
+			     &found, NULL),
+	    OK);
+	assert_string_equal(buf_cstr(&found),
+	    arena_printf(m.f->arena, "12%s shared/limit\n", digest));
+	buf_fini(&found);
+	blob_set_fini(&blobs);
 }
 
 TEST(disabled_history_is_an_error)
@@ -316,17 +328,14 @@ TEST(most_complete_member_responds_itself)
 	assert_int_equal(m.response.result.len, 1);
 }
 
-TEST(missing_blob_is_proxied)
+TEST(replay_without_a_history_is_proxied)
 {
-	start();
 	has_peer = true;
 	m.leader = 2;
-	send_command("{\"cmd\":\"history blob\",\"args\":{\"region\":\"eu\","
-		     "\"digest\":\"ab\"}}",
-	    STR(""));
+	send_command("{\"cmd\":\"backtest\",\"args\":{\"region\":\"eu\",\"version\":1}}", STR(""));
 	run_jobs();
 	peer_responds("missing_only", RESPONSE(.result = value_int(0)), "");
-	peer_responds("history blob", RESPONSE(.result = value_int(6)), "bundle");
+	peer_responds("backtest", RESPONSE(.result = value_int(6)), "result");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.i, 6);
 }

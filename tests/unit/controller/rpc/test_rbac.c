@@ -16,7 +16,7 @@ static const struct role_commands {
 		"target show", "target find", "circuit list", "circuit show", "data list",
 		"data show", "data history", "decisions", "audit list", "explain", "agent list",
 		"region list", "role list", "signing-key list", "notify list", "read", "watch",
-		"history", "history blob", "history metrics", "report", "rollout list", "health",
+		"history", "history replay", "backtest", "report", "rollout list", "health",
 		"health local", "dashboard overview", "dashboard overview local",
 		"dashboard objects", "dashboard history", "dashboard agents", "dashboard bundles",
 		"dashboard files", "dashboard rules", "dashboard graph", "pki revocations",

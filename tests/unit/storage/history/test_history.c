@@ -71,7 +71,6 @@ new_decision(struct place *place, const char *key, struct str body)
 		.revision = revision,
 		.time_ns = (int64_t)revision * NS_PER_S,
 		.key = str_from_c(key),
-		.blobs = { STR(""), STR("") },
 		.body = body };
 }
 
@@ -287,7 +286,7 @@ TEST(blob_lives_as_long_as_its_records)
 
 	sha256_hex("bundle", 6, digest);
 	assert_false(history_find_missing_blob(place->history, lacks));
-	record.blobs[0] = str_from_c(digest);
+	record.bundles = str_from_c(digest);
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
 	assert_true(history_find_missing_blob(place->history, lacks));
@@ -306,6 +305,39 @@ TEST(blob_lives_as_long_as_its_records)
 	    ERR_NOTFOUND);
 	assert_int_equal(history_get_blob(place->history, STR("../../1"), &found, &diag),
 	    ERR_INVAL);
+	buf_fini(&found);
+}
+
+TEST(document_lives_as_long_as_the_records_of_its_list)
+{
+	struct place *place = *state;
+	char document[SHA256_HEX_SIZE], digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
+	struct history_record record = new_decision(place, "eu/a/deployment/web", STR("1"));
+	struct buf list = { 0 }, found = { 0 };
+
+	sha256_hex("12", 2, document);
+	buf_printf(&list, "%s shared/limit\n", document);
+	sha256_hex(list.data, list.len, digest);
+	record.document_lists = str_from_c(digest);
+	history_add(place->history, &record);
+	assert_int_equal(history_write(place->history, NULL), OK);
+	assert_int_equal(history_put_blob(place->history, digest, buf_str(&list), NULL), OK);
+	assert_true(history_find_missing_blob(place->history, lacks));
+	assert_string_equal(lacks, document);
+	assert_int_equal(history_put_blob(place->history, document, STR("12"), NULL), OK);
+	for (int pass = 0; pass < 2; pass++) { /* In a log segment, and in a compressed one. */
+		reopen(place, &roomy);
+		compact(place, 100);
+		compact(place, 100);
+		fill(place, "eu/b/deployment/noise");
+		add(place, "eu/a/deployment/web", "2");
+		compact(place, 100);
+	}
+	assert_int_equal(history_get_blob(place->history, str_from_c(document), &found, NULL), OK);
+	compact(place, 5000); /* deletes the record */
+	compact(place, 5000); /* deletes its blobs */
+	assert_false(history_has_blob(place->history, document));
+	buf_fini(&list);
 	buf_fini(&found);
 }
 
@@ -337,7 +369,7 @@ TEST(unavailable_blob_is_not_requested_again)
 	struct diag diag = { 0 };
 
 	sha256_hex("gone", 4, digest);
-	record.blobs[1] = str_from_c(digest);
+	record.document_lists = str_from_c(digest);
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
 	assert_true(history_find_missing_blob(place->history, lacks));
