@@ -2,7 +2,7 @@
  * active one of a scope, and prints the report. */
 #include <math.h>
 
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "cli/backtest/replay.h"
 #include "cli/rego/static_check.h"
 

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "cli/backtest/replay.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* Formats a backtest report as text tables, JSON or HTML with charts. */
 #include <math.h>
 
-#include "cli/admin/scope_options.h"
+#include "cli/client/scope_options.h"
 #include "cli/core/chart.h"
 #include "cli/core/markup.h"
 #include "cli/backtest/replay.h"

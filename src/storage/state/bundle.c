@@ -15,24 +15,7 @@ enum { KEPT_NEWEST = 2 }; /* newest versions that are never pruned */
 /* Active bundle */
 
 enum err
-active_get(struct store_txn *txn, struct str region, struct arena *arena, struct value *ret,
-    struct diag *diag)
-{
-	struct store_key key = key_from_text(region);
-	enum err e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
-
-	if (e != ERR_NOTFOUND)
-		return e;
-	key = key_from_text(STR("*"));
-	e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
-	if (e == ERR_NOTFOUND)
-		return err_set(diag, ERR_NOTFOUND, "no bundle is active in region " STR_FMT,
-		    STR_ARG(region));
-	return e;
-}
-
-enum err
-active_get_own(struct apply *a, struct scope scope, struct row_active *ret)
+active_get(struct apply *a, struct scope scope, struct row_active *ret)
 {
 	struct store_key key = key_from_scope(scope);
 	struct value row = VALUE_UNDEF;
@@ -157,7 +140,7 @@ apply_activate_bundle(struct apply *a, const struct state_command *c, struct val
 	args_activate_bundle_read(c->args, &args);
 	e = version_get(a, SCOPE_OF(args), args.version, &version);
 	if (e == OK)
-		e = active_get_own(a, SCOPE_OF(args), &old);
+		e = active_get(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
 	if (value_defined(args.staging))
@@ -292,7 +275,7 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c, struct val
 	enum err e;
 
 	args_rollback_bundle_read(c->args, &args);
-	e = active_get_own(a, SCOPE_OF(args), &old);
+	e = active_get(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
 	/* Undo the latest action, which here is a rollout that has not replaced
@@ -356,7 +339,7 @@ versions_prune(struct apply *a, struct scope scope, uint64_t newest)
 	struct str key, bytes;
 	struct value value;
 	uint64_t n = 0;
-	enum err e = active_get_own(a, scope, &active);
+	enum err e = active_get(a, scope, &active);
 
 	if (e == OK)
 		e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL, false, &cursor,
@@ -428,7 +411,7 @@ apply_push_bundle(struct apply *a, const struct state_command *c, struct value *
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
 	if (e == OK)
-		e = active_get_own(a, SCOPE_OF(args), &old);
+		e = active_get(a, SCOPE_OF(args), &old);
 	if (e == OK && args.source_revision != UINT64_MAX)
 		e = bundle_source_check_delivery(a, &args, &pull);
 	if (e == OK)

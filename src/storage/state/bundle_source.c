@@ -143,7 +143,7 @@ apply_set_bundle_source(struct apply *a, const struct state_command *c, struct v
 	if (e == ERR_NOTFOUND)
 		e = check_new_source(a, SCOPE_OF(args));
 	if (e == OK)
-		e = active_get_own(a, SCOPE_OF(args), &active);
+		e = active_get(a, SCOPE_OF(args), &active);
 	if (e == OK)
 		e = namespace_ensure(a, SCOPE_OF(args));
 	if (e != OK)

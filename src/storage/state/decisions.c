@@ -445,7 +445,7 @@ layers_load(struct apply *a, struct scope scope, struct active_layers *layers)
 	for (enum scope_level level = 0; e == OK && (int)level < SCOPE_LEVELS; level++)
 		if (is_first ||
 		    !scope_eq(scope_outer(scope, level), scope_outer(layers->scope, level)))
-			e = active_get_own(a, scope_outer(scope, level), &layers->rows[level]);
+			e = active_get(a, scope_outer(scope, level), &layers->rows[level]);
 	layers->scope = scope;
 	return e;
 }

@@ -45,7 +45,7 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 
 	if (args->version == 0)
 		return OK;
-	e = active_get_own(a, SCOPE_OF(*args), &active);
+	e = active_get(a, SCOPE_OF(*args), &active);
 	if (e != OK)
 		return e;
 	if (active.version == args->version)

@@ -197,7 +197,7 @@ uint64_t stream_deleted_version(struct str bytes);
 /* Recreates a region's stream at the entry's revision. */
 MUST_CHECK enum err stream_restore(struct apply *a, struct str region, uint64_t version);
 /* Gets the scope's active row, which is empty if there is none. */
-MUST_CHECK enum err active_get_own(struct apply *a, struct scope scope, struct row_active *ret);
+MUST_CHECK enum err active_get(struct apply *a, struct scope scope, struct row_active *ret);
 /* Deletes the scope's active row, if any. */
 MUST_CHECK enum err active_delete(struct apply *a, struct scope scope);
 /* Gets a bundle version, or returns ERR_NOTFOUND. */
@@ -337,10 +337,6 @@ struct value result_with_warning(struct apply *a, struct value result, const cha
 /* Counts the objects in a region and a namespace, which may be "*". */
 MUST_CHECK enum err scope_count_objects(struct apply *a, enum row_object kind,
     const struct state_key *scope, uint64_t *ret);
-
-/* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
-MUST_CHECK enum err active_get(struct store_txn *txn, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag);
 
 /* Documents */
 

@@ -548,13 +548,6 @@ state_catalog(struct state_view *view, struct scope scope, struct arena *arena, 
 }
 
 enum err
-state_active(struct state_view *view, struct str region, struct arena *arena, struct value *ret,
-    struct diag *diag)
-{
-	return active_get(view->txn, region, arena, ret, diag);
-}
-
-enum err
 state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset, size_t max,
     struct buf *out, uint64_t *ret_size, struct diag *diag)
 {

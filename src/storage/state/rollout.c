@@ -46,7 +46,7 @@ find_outermost(struct state_view *view, struct scope scope, struct arena *arena)
 	struct row_active row;
 
 	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(scope); level--)
-		if (active_get_own(&a, scope_outer(scope, (enum scope_level)level), &row) == OK &&
+		if (active_get(&a, scope_outer(scope, (enum scope_level)level), &row) == OK &&
 		    state_rollout_pauses_inner(&row.rollout))
 			return row;
 	row_active_read(VALUE_UNDEF, &row);
@@ -245,7 +245,7 @@ finish(struct apply *a, const struct row_active *old, struct value rollout, stru
 	if (e == OK)
 		e = activate_version(a, &version, old, false, row.note, ret);
 	if (e == OK)
-		e = active_get_own(a, SCOPE_OF(*old), &active);
+		e = active_get(a, SCOPE_OF(*old), &active);
 	return e != OK ? e :
 			 rollout_put(a, &active,
 			     ROW_REWRITE(a->arena, rollout, rollout,
@@ -347,7 +347,7 @@ apply_start_rollout(struct apply *a, const struct state_command *c, struct value
 	args_start_rollout_read(c->args, &args);
 	e = version_get(a, SCOPE_OF(args), args.version, &version);
 	if (e == OK)
-		e = active_get_own(a, SCOPE_OF(args), &old);
+		e = active_get(a, SCOPE_OF(args), &old);
 	if (e != OK)
 		return e;
 	if (old.version == args.version)
@@ -396,7 +396,7 @@ reactivate_baseline(struct apply *a, const struct row_active *old, struct str re
 	e = version_get(a, scope, old->rollout.baseline, &baseline);
 	if (e == OK)
 		e = activate_version(a, &baseline, old, true, reason, ret);
-	return e == OK ? active_get_own(a, scope, ret_active) : e;
+	return e == OK ? active_get(a, scope, ret_active) : e;
 }
 
 /* Takes control from the candidate, or from a watched version. */
@@ -472,7 +472,7 @@ check_unfinished(struct apply *a, struct scope scope, const struct row_rollout *
 static enum err
 active_get_for_user(struct apply *a, struct scope scope, uint64_t version, struct row_active *ret)
 {
-	enum err e = active_get_own(a, scope, ret);
+	enum err e = active_get(a, scope, ret);
 
 	if (e != OK || version == 0 || !ret->rollout.known || version == ret->rollout.version)
 		return e;
@@ -555,7 +555,7 @@ apply_record_verdict(struct apply *a, const struct state_command *c, struct valu
 	enum err e;
 
 	args_record_verdict_read(c->args, &args);
-	e = active_get_own(a, SCOPE_OF(args), &active);
+	e = active_get(a, SCOPE_OF(args), &active);
 	if (e != OK)
 		return e;
 	if (!row_enum_parse(ROW_ENUM_verdict, args.verdict, &verdict) ||
@@ -624,7 +624,7 @@ apply_record_comparison(struct apply *a, const struct state_command *c, struct v
 
 	UNUSED(ret);
 	args_record_comparison_read(c->args, &args);
-	e = active_get_own(a, SCOPE_OF(args), &active);
+	e = active_get(a, SCOPE_OF(args), &active);
 	if (e != OK)
 		return e;
 	if (!is_current_step(&active.rollout, args.activation, args.step))
@@ -651,7 +651,7 @@ apply_set_region(struct apply *a, const struct state_command *c, struct value *r
 		return err_set(a->diag, ERR_INVAL, "staging: expected on, off or bundle");
 	else if (value_defined(args.rules))
 		return err_set(a->diag, ERR_INVAL, "rollout rules need --staging on");
-	e = active_get_own(a, REGION_SCOPE(args.region), &active);
+	e = active_get(a, REGION_SCOPE(args.region), &active);
 	if (e == OK)
 		e = stream_ensure(a, args.region);
 	active.staging = VALUE_NIL;

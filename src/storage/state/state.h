@@ -477,10 +477,6 @@ MUST_CHECK enum err state_decisions(struct state_view *view,
  * view's access has no effect. */
 MUST_CHECK enum err state_catalog(struct state_view *view, struct scope scope, struct arena *arena,
     struct catalog *ret, struct diag *diag);
-/* Gets a region's active bundle, falling back to "*". Returns ERR_NOTFOUND if
- * there is neither. */
-MUST_CHECK enum err state_active(struct state_view *view, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag);
 /* Appends up to `max` bytes of a stored bundle or document from `offset`, and
  * stores its total size. Returns ERR_NOTFOUND for an unknown blob or an offset
  * past its end. */
@@ -490,11 +486,6 @@ MUST_CHECK enum err state_bundle_read(struct state_view *view, struct str sha256
  * not been fetched yet. */
 MUST_CHECK enum err state_data_read(struct state_view *view, struct value row, struct buf *out,
     struct diag *diag);
-/* Builds a region's data.external object from the global documents and its own.
- * The digest identifies the set of documents and is "" if there are none.
- * `ret_value` may be NULL. */
-MUST_CHECK enum err state_external(struct state_view *view, struct str region, struct arena *arena,
-    struct value *ret_value, char ret_digest[SHA256_HEX_SIZE], struct diag *diag);
 /* Lists the names of the regions that have a stream, excluding "*". */
 MUST_CHECK enum err state_regions(struct state_view *view, struct arena *arena, struct value *ret,
     struct diag *diag);

@@ -47,7 +47,8 @@ active(void)
 {
 	struct state_view *view = view_of(m.f);
 	struct value row = VALUE_UNDEF;
-	enum err e = state_active(view, STR("eu"), m.f->arena, &row, &m.f->diag);
+	enum err e = state_get_in_scope(view, STATE_TABLE_ACTIVE, REGION_SCOPE(STR("eu")), STR(""),
+	    m.f->arena, &row, &m.f->diag);
 
 	state_view_close(view);
 	return e == OK ? wire_u64_or(row, "version", 0) : 0;
