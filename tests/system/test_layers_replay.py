@@ -77,7 +77,7 @@ class Company:
 @pytest.fixture(scope="module")
 def company(tmp_path_factory):
     """Decides under changing documents, a rollback and a deleted document."""
-    with running_fleet(3, *STABLE_ELECTION, "--scaling-interval", "1s") as fleet:
+    with running_fleet(3, *STABLE_ELECTION, "--scaling-interval", "1s", validity="1d") as fleet:
         company = Company(fleet, tmp_path_factory)
         for key in (WEB, CART):
             fleet.regent_json("target", "put", key, "-", stdin=SPEC)
@@ -145,7 +145,7 @@ def test_team_sees_outer_reasons_but_no_outer_source(company):
     hidden = ("never", "hush", "quiet", "private", "1234567", "7654321")
     for flag in ("--verbose", "--json"):
         text = company.run("sue", "explain", "target", WEB, flag).out
-        assert "eu/shop: " in text and "data.external.sale" in text, text
+        assert "eu/shop: data.rules.limits.at_least" in text, text
         assert not [word for word in hidden if word in text], text
     text = company.run("rob", "explain", "target", WEB, "--verbose").out
     assert all(word in text for word in hidden) and "at_most 27" in text, text

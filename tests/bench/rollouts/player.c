@@ -341,7 +341,7 @@ main(void)
 	p.arena = arena_new();
 	p.tick_scratch = arena_new();
 	config = parse_line(p.arena, line);
-	p.active = (struct policy_active){ compile(p.arena, wire_get(config, "bundle")), 1, 1, "" };
+	p.active = (struct policy_active){ compile(p.arena, wire_get(config, "bundle")), 1, 1 };
 	MUST(p.active.policy != NULL);
 	fleet_init(&p.fleet, config, p.arena);
 	fleet_subscribe(&p.fleet, p.active.policy, p.active.policy);

@@ -366,7 +366,7 @@ TEST(active_policy_reproduces_its_history)
 	size_t n;
 
 	live.tick = tick_init(live.fleet, 0, WINDOW_INTERVAL_S * NS_PER_S,
-	    &(struct policy_active){ policy, 1, 1, "" });
+	    &(struct policy_active){ policy, 1, 1 });
 	rows = json(live.arena,
 	    "[{\"key\": \"" KEY
 	    "\", \"desired\": 4, \"revision\": 1, \"version\": 1, \"decided\": {}, \"spec\": "
