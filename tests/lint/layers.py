@@ -51,7 +51,7 @@ FOLDER_ORDER = {
     "guards circuit target pipeline driver rollout report backtest sim",
     "storage": "kv raft state history",
     "controller": "config runtime replica rpc windows agents bundles rollout "
-    "evaluator health notify handlers dashboard server .",
+    "evaluator health notify replay handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
     "envoy sync operator server .",
     "cli": "core manual client explain setup rego backtest report rollout admin notify "
@@ -128,6 +128,7 @@ PUBLIC_HEADERS = {
         "decision/policy/policy_cache.h",
         "decision/policy/policy_parts.h",
         "decision/backtest/backtest.h",
+        "decision/backtest/result.h",
         "decision/rollout/difference.h",
         "decision/rollout/analysis.h",
         "decision/policy/check.h",

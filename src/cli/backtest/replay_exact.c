@@ -308,14 +308,14 @@ const struct command command_policy_replay = {
 	.about =
 	    "A controller runs the policy over the recorded metrics, tick by tick, through the "
 	    "production pipeline with its own guard state and replica counts. The policy replaces "
-	    "the bundle of the selected scope, and the bundles of the other scopes still apply. The "
+	    "the bundle of the selected scope, and those of the other scopes still apply. The "
 	    "report shows where, when and why the results differ from those of the active version "
 	    "in the same model. The resolution is 10 seconds, or one minute for a period of more "
 	    "than a day or for many objects.\nWith --exact, each recorded decision is re-evaluated "
 	    "from its original bundles, documents, metrics and guard state. The results must be "
 	    "identical, whichever member made the decision. Otherwise the first step that differs "
-	    "is reported and the exit status is 1. Differences in decisions made by another version "
-	    "of Regent are reported with both versions and are not errors.",
+	    "is reported and the exit status is 1. Differences in decisions made by another "
+	    "version of Regent are reported with both versions and are not errors.",
 	.options = replay_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct replay_options),

@@ -27,8 +27,8 @@ struct value explain_rule_results(struct arena *arena, struct explain_viewer vie
 struct value explain_conditions_at(struct arena *arena, const struct policy_layer *layer,
     const struct rego_eval *eval, const char *path);
 
-/* Returns {"SCOPE: PATH": text} in `arena`, with the conditions of the rules of `policy` that `request`
- * selects. If they are too many, it prefers those in `results`. */
+/* Returns {"SCOPE: PATH": text} in `arena`, with the conditions of the rules that `request` selects
+ * and the viewer may read. If they are too many, it prefers those in `results`. */
 struct value explain_rule_conditions(struct arena *arena, struct explain_viewer viewer,
     const struct policy *policy, const struct rule_request *request,
     const struct rule_results *results);

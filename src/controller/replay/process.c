@@ -384,7 +384,8 @@ replay_process_finish(struct replay_process *process, struct arena *arena, struc
 		    "the replay exceeded its time limit: shorten --since, or select a --target");
 	if (end == SANDBOX_EXEC_FAILED)
 		return err_set(diag, ERR_IO,
-		    "cannot start the replay: the controller must be able to execute /proc/self/exe");
+		    "cannot start the replay: the controller must be able to execute "
+		    "/proc/self/exe");
 	if (end != SANDBOX_DONE || output.len == 0)
 		return err_set(diag, ERR_LIMIT,
 		    "the replay needs more than %d MiB: shorten --since, or select a --target",

@@ -131,8 +131,9 @@ check_circuit(const struct decision_ctx *d, bool overridden)
 	return reason;
 }
 
-/* Lists the activations of the bundles that decide about the object now, outermost first, and returns their number.
- * The candidate that controls the object replaces its scope's bundle, unless it is paused. */
+/* Lists the activations of the bundles that decide about the object now, outermost first, and
+ * returns their number. The candidate that controls the object replaces its scope's bundle, unless
+ * it is paused. */
 static size_t
 expected_activations(const struct decision_ctx *d, uint64_t ret[SCOPE_LEVELS])
 {

@@ -297,8 +297,7 @@ print_result(struct player *p)
 static void
 run_job(struct player *p, struct value job)
 {
-	p->candidate = (struct policy_active){ compile(p->arena, wire_get(job, "bundle")), 2, 2,
-		"" };
+	p->candidate = (struct policy_active){ compile(p->arena, wire_get(job, "bundle")), 2, 2 };
 	if (p->candidate.policy == NULL) {
 		puts("null");
 		return;
