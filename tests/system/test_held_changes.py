@@ -214,12 +214,13 @@ def test_document_is_checked_against_baseline_of_watch(fleet, tmp_path):
     assert_held(region.put(2), "12 -> 2")
 
 
-def test_global_document_is_tried_where_it_is_visible_but_no_region_holds_it(fleet, tmp_path):
+def test_global_document_is_checked_where_it_is_visible(fleet, tmp_path):
     own = Region(fleet, tmp_path, "own")
     shared = Region(fleet, tmp_path, "shared", owner="*")
     result = shared.put(2)
-    assert result.code == OK and f"{shared.key}: 12 -> 2" in result.err, result
+    assert_held(result, shared.key)
     assert own.key not in result.err
+    assert shared.data("approve", "--note", "intended").code == OK
     assert_held(own.data("delete"), "12 -> 2")
     assert shared.data("delete", "--purge", "--approve", "cleanup").code == OK
 

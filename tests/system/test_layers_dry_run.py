@@ -15,7 +15,7 @@ SPEC = {
 FLOOR = 'at_least["the floor"] := %s'
 CEILING = 'at_most["the limit"] := %s'
 NOTE = {"approve": ("--note", "intended")}  # the arguments that a command requires
-INNER_NOTE = "through the rules of inner scopes"
+INNER_NOTE = "through the rules of namespaces"
 # With a large document or maximum, it needs more steps than a package gets.
 COSTLY = """warn contains "costly" if {
 	n := data.external.shared.n + input.spec.max - 60
@@ -146,8 +146,31 @@ def test_inner_rules_cannot_hold_a_shared_document(org):
     assert INNER_NOTE not in ok(org.region.put("shared/other", 1)).err
 
 
+def test_rules_of_a_region_hold_a_global_document(org):
+    ok(org.all.put("cap", 20))
+    ok(org.region.push(CEILING % "data.external.cap if data.external.cap < 20"))
+    held(org.all.put("cap", 3), f"{org.shop.key}: 12 -> 3")
+    counts = " ".join(ok(org.all.put("cap", 15)).out.split())
+    assert f"the limit {org.name}: own.rego:3 0 -> 2 of 2" in counts
+    ok(org.region.push(CEILING % "data.external.cap / 1"))
+    held(org.all.put("cap", "many"), "an error would end at_most")
+    ok(org.region.push(FLOOR % 2))
+    ok(org.region.push(CEILING % "data.external.cap", "--replay", "0", "--shadow", "1h"))
+    held(org.all.put("cap", 4), f"{org.shop.key}: 12 -> 4")
+
+
+def test_global_push_is_judged_and_counted_under_each_region(fleet, org):
+    spec = json.dumps(SPEC | {"replicas": 12})
+    fleet.regent_json("target", "put", "bare/a/deployment/web", "-", "--create-region", stdin=spec)
+    ok(org.all.push(FLOOR % 12))
+    ok(org.region.push(CEILING % 2))
+    result = org.all.push(FLOOR % 1)
+    held(result, f"{org.shop.key}: 12 -> 2")
+    assert "3 of 3" in result.out and "the limit" not in result.out and "bare" not in result.err
+
+
 def test_costly_team_does_not_use_up_the_steps_of_an_outer_change(org):
-    untried = "9 objects were tried without the rules of inner scopes"
+    untried = "9 objects were tried without the rules of namespaces"
     ok(org.region.put("shared/n", 1))
     ok(org.search.push(COSTLY))
     objects = {f"{org.name}/search/deployment/t{i}": SPEC | {"replicas": 2} for i in range(8)}

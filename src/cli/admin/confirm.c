@@ -119,6 +119,7 @@ WIRE_STRUCT(response, RESPONSE)
 	FIELD(reason, STR, OPTIONAL, "absent if the rule computes it") \
 	FIELD(file, STR, REQUIRED, "within the bundle") \
 	FIELD(line, U64, REQUIRED, "of the definition") \
+	FIELD(region, STR, OPTIONAL, "of the bundle, if the document is of all regions") \
 	FIELD(matches, U64, NO_DEFAULT, "objects; absent if the rule depends on a request") \
 	FIELD(evaluated, U64, OPTIONAL, "objects for which the rule ran") \
 	FIELD(matches_before, U64, NO_DEFAULT, "objects before the change of a document") \
@@ -162,6 +163,8 @@ add_rule_table(struct arena *arena, struct value rules, bool removed, struct buf
 		if (count.removed != removed)
 			continue;
 		source = arena_printf(arena, STR_FMT ":%" PRIu64, STR_ARG(count.file), count.line);
+		if (count.region.len != 0)
+			source = arena_printf(arena, STR_FMT ": %s", STR_ARG(count.region), source);
 		if (count.reason.len == 0)
 			count.reason = STR("(computed)");
 		rows[n++] = OBJECT(arena, { "rule", value_string(count.rule) },

@@ -148,7 +148,8 @@ add_bundle(struct search *search, const struct catalog_bundle *bundle, bool is_a
 
 	if (document_is_readable(bundle->scope, document->scope, document->path)) {
 		search->has_reader |= use == DOCUMENT_NAMED;
-		if (use != DOCUMENT_UNREAD && !scope_eq(bundle->scope, document->scope))
+		if (use != DOCUMENT_UNREAD && scope_level(bundle->scope) == LEVEL_NAMESPACE &&
+		    !scope_eq(bundle->scope, document->scope))
 			avec_push(search->arena, &search->readers.inner, bundle->scope);
 	} else if (use != DOCUMENT_NAMED || !is_active) {
 		return;

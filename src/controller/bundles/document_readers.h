@@ -18,7 +18,7 @@ enum document_use { DOCUMENT_UNREAD, DOCUMENT_MAY_BE_READ, DOCUMENT_NAMED };
 enum document_use document_use_in(const struct bundle *bundle, struct str path);
 
 struct document_readers { /* Those of other scopes than the document's own. */
-	/* The inner scopes that can see the document, and whose bundle or rollout may read it. */
+	/* The namespaces that can see the document, and whose bundle or rollout may read it. */
 	VEC(struct scope) inner;
 	/* Advice if a bundle names the path but cannot see the document, or NULL. It tells the
 	 * author of the document nothing else about an outer bundle. */

@@ -2,9 +2,9 @@
  * or of a spec, on the current metrics of each target and circuit. It catches what tests
  * miss, such as an absent metric, a wrong type or a sixth of the replicas.
  *
- * An inner scope must not be able to hold or delay an outer scope's change. The verdict therefore
- * comes from the layers of the change's own scope and of the outer ones. A second pass adds each
- * object's inner layers, within limits of its own. It clears the findings that do not occur under
+ * The verdict comes from the layers of "*" and of each object's region, whichever of them changes.
+ * A team must not be able to hold or delay such a change, so the layers of namespaces are "inner":
+ * a second pass adds them, within limits of its own. It clears the findings that do not occur under
  * them, and reports what only they cause in a note.
  *
  * It runs in a forked sandbox process, with a copy-on-write snapshot of the
@@ -29,11 +29,13 @@ enum {
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
 WIRE_STRUCT(approval_args, APPROVAL_ARGS)
 
-/* The layers of the change's scope and of the outer ones, as they are active or under a rollout. */
+/* The layers that give the verdict on some objects, as they are active or under a rollout. */
 struct variant {
+	/* The innermost layer. It is the scope of the change, or a region in a change of "*". */
+	struct scope scope;
 	const struct catalog_bundle *rollout; /* NULL for the active versions */
 	bool is_affected; /* Otherwise the change affects only inner layers. */
-	struct map inner; /* the text of an inner scope with a bundle -> struct inner_layers */
+	struct map inner; /* the text of a namespace with a bundle -> struct inner_layers */
 };
 
 struct dry_run_objects {
@@ -47,7 +49,8 @@ struct dry_run_ctx {
 	unsigned ms;
 	struct dry_run_policies policies;
 	struct map bundles; /* digest -> struct bundle, because the variants share most layers */
-	VEC(struct variant) variants; /* The active one is the first. */
+	VEC(struct variant) variants; /* The active one of the change's scope is the first. */
+	struct map regions; /* the names of those that have variants of their own */
 	VEC(struct value) rows[2]; /* of the objects to try, by enum row_object */
 	struct value circuits; /* the rows of all circuits that can affect a target */
 	bool is_unchanged; /* as in struct dry_run_object */
@@ -85,36 +88,52 @@ get_inner_layers(const struct dry_run_ctx *ctx, struct variant *variant, struct 
 static bool
 is_inner(const struct dry_run_ctx *ctx, struct scope scope)
 {
-	return !scope_contains(scope, ctx->options->scope);
+	return scope_level(scope) == LEVEL_NAMESPACE && !scope_eq(scope, ctx->options->scope);
 }
 
-/* An object has at most one candidate, so inner rollouts combine only with the active variant. */
+/* Returns true if the change can alter a result under `variant` and the inner layer of `scope`. */
+static bool
+needs_inner_pass(const struct dry_run_ctx *ctx, const struct variant *variant, struct scope scope)
+{
+	const struct document_readers *readers = ctx->options->readers;
+
+	if (ctx->is_unchanged || !is_inner(ctx, scope) || !scope_contains(variant->scope, scope))
+		return false;
+	if (variant->is_affected || variant->rollout != NULL || readers == NULL)
+		return variant->is_affected;
+	for (size_t i = 0; i < readers->inner.n; i++)
+		if (scope_eq(readers->inner.items[i], scope))
+			return true;
+	return false;
+}
+
+/* An object has at most one candidate, so inner rollouts combine only with an active variant. */
 static void
 index_inner_layers(const struct dry_run_ctx *ctx, struct variant *variant)
 {
 	const struct catalog *catalog = &ctx->policies.catalogs[BEFORE];
 	const struct rollout_bundles *rollouts = &ctx->policies.rollouts;
-	struct map_entry *entry;
 
 	for (size_t i = 0; i < catalog->bundles.n; i++)
-		if (is_inner(ctx, catalog->bundles.items[i].scope))
+		if (needs_inner_pass(ctx, variant, catalog->bundles.items[i].scope))
 			get_inner_layers(ctx, variant, catalog->bundles.items[i].scope);
-	if (variant->rollout != NULL)
-		return;
-	for (size_t i = 0; i < rollouts->list.n; i++)
-		if (is_inner(ctx, rollouts->list.items[i].scope))
-			get_inner_layers(ctx, variant, rollouts->list.items[i].scope);
-	for (size_t at = 0; (entry = map_next(&variant->inner, &at)) != NULL;) {
-		struct inner_layers *inner = entry->data;
+	for (size_t i = 0; variant->rollout == NULL && i < rollouts->list.n; i++) {
+		const struct catalog_bundle *rollout = &rollouts->list.items[i];
+		struct inner_layers *inner;
 
-		for (size_t i = 0; i < rollouts->list.n; i++) {
-			const struct catalog_bundle *rollout = &rollouts->list.items[i];
-
-			if (is_inner(ctx, rollout->scope) &&
-			    scope_contains(rollout->scope, inner->scope))
-				inner->rollouts[inner->n_rollouts++] = rollout;
-		}
+		if (!needs_inner_pass(ctx, variant, rollout->scope))
+			continue;
+		inner = get_inner_layers(ctx, variant, rollout->scope);
+		inner->rollouts[inner->n_rollouts++] = rollout;
 	}
+}
+
+static bool
+variant_has_object(const struct dry_run_ctx *ctx, const struct variant *variant, struct str key)
+{
+	if (scope_level(variant->scope) == LEVEL_GLOBAL)
+		return map_get(&ctx->regions, region_key_region(key)) == NULL;
+	return str_eq(variant->scope.region, region_key_region(key));
 }
 
 static void
@@ -127,44 +146,59 @@ add_objects(const struct dry_run_ctx *ctx, const struct variant *variant,
 		const struct value row = ctx->rows[object.kind].items[i];
 		const struct str key = value_str(wire_get(row, "key"));
 
+		if (!variant_has_object(ctx, variant, key))
+			continue;
 		object.rows[BEFORE] = object.rows[AFTER] = row;
 		if (edit != NULL)
 			object.rows[AFTER] = value_object_with(ctx->arena, row,
 			    value_string_c("spec"), edit->spec);
 		object.inner = map_get(&variant->inner, region_key_scope(key));
-		if (object.inner == NULL)
-			object.inner = map_get(&variant->inner, region_key_region(key));
 		objects->has_inner |= object.inner != NULL;
 		if (object.versions != NULL || object.inner != NULL)
 			avec_push(ctx->arena, &objects->list, object);
 	}
 }
 
-/* Adds the objects under one variant, and sets *counts for the active one. Returns false if the
- * bundle of the change's scope would not compile. */
 static bool
-add_variant_objects(struct dry_run_ctx *ctx, struct variant *variant, struct rule_counts **counts,
+has_load_error(const struct policy_active *version, struct scope scope)
+{
+	const struct policy_layer *layer = policy_layer(version->policy, scope_level(scope));
+
+	return layer != NULL && layer->error != NULL;
+}
+
+/* Returns true if the bundle of the change's scope would not compile, or if that of the variant's
+ * region would stop compiling. */
+static bool
+breaks_compilation(const struct dry_run_ctx *ctx, const struct variant *variant,
+    const struct policy_active versions[SIDES])
+{
+	return has_load_error(&versions[AFTER], ctx->options->scope) ||
+	    (has_load_error(&versions[AFTER], variant->scope) &&
+		!has_load_error(&versions[BEFORE], variant->scope));
+}
+
+/* Adds the objects under one variant. `counts` may be NULL. Returns false if a bundle would not
+ * compile. */
+static bool
+add_variant_objects(struct dry_run_ctx *ctx, struct variant *variant, struct rule_counts *counts,
     struct dry_run_objects *objects)
 {
-	const struct dry_run_options *options = ctx->options;
 	struct dry_run_object object = { .is_unchanged = ctx->is_unchanged };
 
 	if (variant->is_affected) {
 		struct policy_active *versions = arena_array(ctx->arena, SIDES, sizeof(*versions));
-		const struct policy_layer *changed;
 
-		dry_run_policies_get(&ctx->policies, options->scope, variant->rollout, versions);
-		changed = policy_layer(versions[AFTER].policy, scope_level(options->scope));
-		if (options->spec == NULL && changed != NULL && changed->error != NULL)
+		dry_run_policies_get(&ctx->policies, variant->scope, variant->rollout, versions);
+		if (ctx->options->spec == NULL && breaks_compilation(ctx, variant, versions))
 			return false;
 		object.versions = versions;
-		if (options->spec == NULL && variant->rollout == NULL)
-			object.counts = *counts = rule_counts_new(ctx->arena, options->scope,
-			    versions, options->document != NULL);
+		if (counts != NULL && variant->rollout == NULL)
+			object.counts = scope_eq(variant->scope, ctx->options->scope) ?
+			    counts :
+			    rule_counts_add_region(counts, variant->scope, versions);
 	}
-	/* Under a rollout, the inner layers repeat only a comparison that the change affects. */
-	if (!ctx->is_unchanged && (variant->is_affected || variant->rollout == NULL))
-		index_inner_layers(ctx, variant);
+	index_inner_layers(ctx, variant);
 	object.kind = ROW_TARGET;
 	add_objects(ctx, variant, object, objects);
 	object.kind = ROW_CIRCUIT;
@@ -220,8 +254,15 @@ compare_objects(struct dry_run_ctx *ctx, struct tick *tick, struct buf *out)
 	struct rule_counts *counts = NULL;
 	struct comparison *run;
 
+	if (ctx->options->spec == NULL) {
+		struct policy_active versions[SIDES];
+
+		dry_run_policies_get(&ctx->policies, ctx->options->scope, NULL, versions);
+		counts = rule_counts_new(ctx->arena, ctx->options->scope, versions,
+		    ctx->options->document != NULL);
+	}
 	for (size_t i = 0; i < ctx->variants.n; i++)
-		if (!add_variant_objects(ctx, &ctx->variants.items[i], &counts, &objects)) {
+		if (!add_variant_objects(ctx, &ctx->variants.items[i], counts, &objects)) {
 			write_output(OBJECT(ctx->arena,
 					 { "findings",
 					     error_findings(ctx->arena, ROW_VERDICT_FAILED,
@@ -352,9 +393,10 @@ check_variant(struct dry_run_ctx *ctx, struct state_view *view, struct variant *
     struct diag *diag)
 {
 	const struct dry_run_options *options = ctx->options;
-	const int own = (int)scope_level(options->scope);
+	const int innermost = (int)scope_level(variant->scope);
 	/* A bundle never reads the documents of an inner scope. */
-	const int outermost = options->document != NULL ? own : LEVEL_GLOBAL;
+	const int outermost = options->document != NULL ? (int)scope_level(options->scope) :
+							  LEVEL_GLOBAL;
 
 	if (options->bundle != NULL || options->removes_bundle) {
 		variant->is_affected = !ctx->is_unchanged ||
@@ -363,8 +405,8 @@ check_variant(struct dry_run_ctx *ctx, struct state_view *view, struct variant *
 	}
 	variant->is_affected = options->spec != NULL &&
 	    !changes_only_labels(ctx->arena, options->spec);
-	for (int level = own; !variant->is_affected && level <= outermost; level++) {
-		const struct scope scope = scope_outer(options->scope, (enum scope_level)level);
+	for (int level = innermost; !variant->is_affected && level <= outermost; level++) {
+		const struct scope scope = scope_outer(variant->scope, (enum scope_level)level);
 		const struct catalog_bundle *stored = variant->rollout;
 		const struct bundle *bundle;
 		enum err e;
@@ -382,23 +424,46 @@ check_variant(struct dry_run_ctx *ctx, struct state_view *view, struct variant *
 	return OK;
 }
 
+/* Adds the active variant of `scope`, and one for each rollout of one of its layers. */
+static void
+add_variants(struct dry_run_ctx *ctx, struct scope scope)
+{
+	const struct rollout_bundles *rollouts = &ctx->policies.rollouts;
+
+	avec_push(ctx->arena, &ctx->variants, (struct variant){ scope });
+	for (size_t i = 0; i < rollouts->list.n; i++)
+		if (scope_contains(rollouts->list.items[i].scope, scope))
+			avec_push(ctx->arena, &ctx->variants,
+			    ((struct variant){ scope, &rollouts->list.items[i] }));
+}
+
+/* Adds the variants of each region that has one of the `n` bundles, unless it already has them. */
+static void
+add_region_variants(struct dry_run_ctx *ctx, const struct catalog_bundle bundles[], size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (scope_level(bundles[i].scope) == LEVEL_REGION &&
+		    map_put(&ctx->regions, bundles[i].scope.region, ctx) == NULL)
+			add_variants(ctx, bundles[i].scope);
+}
+
 /* Lists the variants. Sets *ret_is_affected if the change affects any of them. */
 static enum err
 list_variants(struct dry_run_ctx *ctx, struct state_view *view, bool *ret_is_affected,
     struct diag *diag)
 {
 	const struct rollout_bundles *rollouts = &ctx->policies.rollouts;
-	const struct catalog_bundle *active = catalog_find_bundle(&ctx->policies.catalogs[BEFORE],
-	    ctx->options->scope);
+	const struct catalog *catalog = &ctx->policies.catalogs[BEFORE];
+	const struct catalog_bundle *active = catalog_find_bundle(catalog, ctx->options->scope);
 	enum err e = OK;
 
 	ctx->is_unchanged = ctx->options->bundle != NULL && active != NULL &&
 	    str_eq_c(active->sha256, ctx->options->sha256);
-	avec_push(ctx->arena, &ctx->variants, (struct variant){ 0 });
-	for (size_t i = 0; i < rollouts->list.n; i++)
-		if (!is_inner(ctx, rollouts->list.items[i].scope))
-			avec_push(ctx->arena, &ctx->variants,
-			    (struct variant){ &rollouts->list.items[i] });
+	add_variants(ctx, ctx->options->scope);
+	if (scope_level(ctx->options->scope) == LEVEL_GLOBAL && ctx->options->size == NULL) {
+		add_region_variants(ctx, catalog->bundles.items, catalog->bundles.n);
+		add_region_variants(ctx, rollouts->list.items, rollouts->list.n);
+	}
 	*ret_is_affected = false;
 	for (size_t i = 0; e == OK && i < ctx->variants.n; i++) {
 		e = check_variant(ctx, view, &ctx->variants.items[i], diag);
@@ -466,7 +531,7 @@ read_objects(struct dry_run_ctx *ctx, struct state_view *view, struct scope scop
 	return dry_run_policies_read_blobs(&ctx->policies, view, scope, diag);
 }
 
-/* Reads only the objects of the inner scopes whose bundles may read the changed document. */
+/* Reads only the objects of the namespaces whose bundles may read the changed document. */
 static enum err
 read_objects_of_readers(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
 {
@@ -474,19 +539,13 @@ read_objects_of_readers(struct dry_run_ctx *ctx, struct state_view *view, struct
 	struct map read = { 0 }; /* the texts of scopes */
 	enum err e = OK;
 
-	/* Regions come first, because their objects include those of their namespaces. */
-	for (int level = LEVEL_REGION; level >= LEVEL_NAMESPACE; level--)
-		for (size_t i = 0; e == OK && i < readers->inner.n; i++) {
-			const struct scope scope = readers->inner.items[i];
-			const struct str name = str_from_c(scope_text(ctx->arena, scope));
+	for (size_t i = 0; e == OK && i < readers->inner.n; i++) {
+		const struct scope scope = readers->inner.items[i];
 
-			if ((int)scope_level(scope) != level || map_get(&read, name) != NULL ||
-			    map_get(&read, scope.region) != NULL ||
-			    !changes_documents_of(ctx, scope))
-				continue;
-			map_put(&read, name, ctx);
+		if (map_put(&read, str_from_c(scope_text(ctx->arena, scope)), ctx) == NULL &&
+		    changes_documents_of(ctx, scope))
 			e = read_objects(ctx, view, scope, diag);
-		}
+	}
 	map_fini(&read);
 	return e;
 }
@@ -653,6 +712,7 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 	}
 	dry_run_policies_fini(&ctx.policies);
 	map_fini(&ctx.bundles);
+	map_fini(&ctx.regions);
 	arena_free(ctx.arena);
 	wire_dry_run_read(result.findings, &findings);
 	if (row_enum_parse(ROW_ENUM_verdict, findings.verdict, &verdict))

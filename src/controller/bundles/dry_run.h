@@ -59,8 +59,8 @@ struct dry_run_result {
 };
 
 /* Compares the decisions before and after the change for every affected target and circuit in its
- * scope. The rules of inner scopes can clear a finding, but cause none. The result is allocated in
- * `arena`. Blocks; call on a worker. */
+ * scope. In the change of an outer scope, a namespace's rules can clear a finding, but cause none.
+ * The result is allocated in `arena`. Blocks; call on a worker. */
 struct dry_run_result dry_run(const struct dry_run_options *options, struct arena *arena);
 
 struct rollout_bundles { /* All zeros is empty. */

@@ -54,8 +54,7 @@ struct finding {
 	const char *text; /* the reason for a verdict other than passed */
 	const char *settings; /* those that change, or "" */
 	const char *error; /* a new error of a built-in function in a rule, or NULL */
-	const char
-	    *inner_effect; /* what only the rules of inner scopes make of the change, or NULL */
+	const char *inner_effect; /* what only its team's rules make of the change, or NULL */
 	bool is_stressed, has_tried_inner;
 	bool hit_limit; /* An evaluation has run out of steps or memory. */
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
@@ -694,17 +693,12 @@ findings_value(const struct comparison *run)
 
 /* Inner layers */
 
-/* Returns the error of an inner layer that cannot be loaded, or NULL. */
-static const char *
-find_load_error(const struct comparison *run, const struct policy *policy)
+static bool
+has_inner_load_error(const struct policy *policy)
 {
-	for (int level = 0; level < (int)scope_level(run->options->scope); level++) {
-		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
+	const struct policy_layer *layer = policy_layer(policy, LEVEL_NAMESPACE);
 
-		if (layer != NULL && layer->error != NULL)
-			return layer->error;
-	}
-	return NULL;
+	return layer != NULL && layer->error != NULL;
 }
 
 /* Returns what the change does to the object of `f` under `versions`, which have all its layers. */
@@ -756,7 +750,7 @@ try_inner_layers(struct comparison *run, struct dry_run_policies *policies, stru
 		struct finding full;
 
 		/* A layer that already fails would hide the change. */
-		if (find_load_error(run, inner->versions[i][BEFORE].policy) != NULL)
+		if (has_inner_load_error(inner->versions[i][BEFORE].policy))
 			return;
 		full = compare_all_layers(run, f, inner->versions[i], n_stressed);
 		inner->allowed_fuel += OBJECT_FUEL + (full.is_stressed ? INNER_STRESS_FUEL : 0);
@@ -821,7 +815,7 @@ inner_text(const struct comparison *run)
 		n_untried += f->object->inner != NULL && !f->has_tried_inner;
 		if (f->inner_effect != NULL && n++ < REASON_FINDINGS_MAX)
 			buf_printf(&text, "%s" STR_FMT ": %.*s",
-			    n == 1 ? "through the rules of inner scopes, which cannot hold it, the "
+			    n == 1 ? "through the rules of namespaces, which cannot hold it, the "
 				     "change affects " :
 				     "; ",
 			    STR_ARG(f->ref.key), REASON_FINDING_BYTES, f->inner_effect);
@@ -830,7 +824,7 @@ inner_text(const struct comparison *run)
 		buf_printf(&text, "; and %zu more", n - REASON_FINDINGS_MAX);
 	if (n_untried != 0)
 		buf_printf(&text,
-		    "%s%zu %s tried without the rules of inner scopes, which need too much time or "
+		    "%s%zu %s tried without the rules of namespaces, which need too much time or "
 		    "do not load",
 		    n == 0 ? "" : "; ", n_untried, n_untried == 1 ? "object was" : "objects were");
 	utf8_sanitize((char *)buf_cstr(&text));

@@ -5,14 +5,16 @@
 #include "controller/bundles/dry_run_policies.h"
 #include "decision/pipeline/pipeline.h"
 
-/* The objects that have the same layers within the scope of the change. */
+enum { INNER_VERSIONS_MAX = 2 }; /* the active one, and that of a rollout */
+
+/* The objects of a namespace that has a bundle, in a change of its region or of "*". */
 struct inner_layers {
-	struct scope scope; /* the innermost of these layers */
+	struct scope scope;
 	/* The rollouts under which the objects are tried. NULL stands for the active versions. */
-	const struct catalog_bundle *rollouts[SCOPE_LEVELS];
+	const struct catalog_bundle *rollouts[INNER_VERSIONS_MAX];
 	size_t n_rollouts;
 	/* The remaining members start at zero, and belong to dry_run_findings.c. */
-	struct policy_active versions[SCOPE_LEVELS][SIDES];
+	struct policy_active versions[INNER_VERSIONS_MAX][SIDES];
 	bool is_compiled;
 	uint64_t fuel, allowed_fuel; /* spent, and earned by the objects so far */
 	bool is_too_costly;
@@ -22,8 +24,7 @@ struct inner_layers {
 struct dry_run_object {
 	enum row_object kind;
 	struct value rows[SIDES];
-	/* The layers of the change's scope and of the outer ones, for each side. It is NULL if the
-	 * change affects only inner layers. */
+	/* All but its inner layers, for each side. It is NULL if the change affects only those. */
 	const struct policy_active *versions;
 	struct inner_layers *inner; /* NULL if it has none */
 	bool is_unchanged; /* The bundle is already active, so only its matches are counted. */

@@ -18,8 +18,11 @@ struct rule_counts {
 	struct arena *arena;
 	struct scope scope;
 	const struct rule_set *sets[SIDES];
-	struct rule_count *by_rule[SIDES];
-	int64_t n_objects;
+	struct rule_count *
+	    *by_rule[SIDES]; /* The regions share the counters of the rules of "*". */
+	struct rule_counts *root; /* those of the change's scope, which may be these */
+	VEC(struct rule_counts *) regions; /* only in the root */
+	int64_t n_objects; /* only in the root */
 	bool is_document;
 };
 
@@ -46,11 +49,37 @@ rule_counts_new(struct arena *arena, struct scope scope, const struct policy_act
 
 	counts->arena = arena;
 	counts->scope = scope;
+	counts->root = counts;
 	counts->is_document = is_document;
 	for (int side = 0; side < SIDES; side++) {
-		counts->sets[side] = policy_rule_set(versions[side].policy);
+		const struct rule_set *set = policy_rule_set(versions[side].policy);
+
+		counts->sets[side] = set;
 		counts->by_rule[side] = arena_zalloc(arena,
-		    counts->sets[side]->rules.n * sizeof(struct rule_count));
+		    set->rules.n * sizeof(struct rule_count *));
+		for (size_t i = 0; i < set->rules.n; i++)
+			counts->by_rule[side][i] = arena_zalloc(arena, sizeof(struct rule_count));
+	}
+	return counts;
+}
+
+struct rule_counts *
+rule_counts_add_region(struct rule_counts *global, struct scope region,
+    const struct policy_active versions[SIDES])
+{
+	struct rule_counts *counts = rule_counts_new(global->arena, region, versions,
+	    global->is_document);
+
+	counts->root = global;
+	avec_push(global->arena, &global->regions, counts);
+	/* The rules of "*" have the same order in every policy. */
+	for (int side = 0; side < SIDES; side++) {
+		const struct rule_set *set = counts->sets[side];
+		size_t n_shared = 0;
+
+		for (size_t i = 0; i < set->rules.n && n_shared < global->sets[side]->rules.n; i++)
+			if (set->rules.items[i].origin.level == LEVEL_GLOBAL)
+				counts->by_rule[side][i] = global->by_rule[side][n_shared++];
 	}
 	return counts;
 }
@@ -62,13 +91,13 @@ count_side(struct rule_counts *counts, int side, const struct rule_comparison *o
 	const struct rule_set *set = counts->sets[side];
 
 	for (size_t i = 0; i < set->rules.n; i++)
-		counts->by_rule[side][i].evaluated += rule_runs_for(&set->rules.items[i], object);
+		counts->by_rule[side][i]->evaluated += rule_runs_for(&set->rules.items[i], object);
 	for (size_t i = 0; i < results->matches.n; i++) {
-		struct rule_count *count = &counts->by_rule[side][results->matches.items[i].rule];
+		struct rule_count *count = counts->by_rule[side][results->matches.items[i].rule];
 
-		if (count->last_match != counts->n_objects)
+		if (count->last_match != counts->root->n_objects)
 			count->matches++;
-		count->last_match = counts->n_objects;
+		count->last_match = counts->root->n_objects;
 	}
 }
 
@@ -113,15 +142,15 @@ count_overruled(struct rule_counts *counts, const struct rule_comparison *object
 
 	for (size_t i = 0; i < results->matches.n; i++) {
 		const struct rule_match *own = &results->matches.items[i], *outer;
-		struct rule_count *count = &counts->by_rule[AFTER][own->rule];
+		struct rule_count *count = counts->by_rule[AFTER][own->rule];
 
 		if (own->origin.level != scope_level(counts->scope) ||
-		    count->last_overruled == counts->n_objects)
+		    count->last_overruled == counts->root->n_objects)
 			continue;
 		outer = find_overruler(results, own);
 		if (outer == NULL)
 			continue;
-		count->last_overruled = counts->n_objects;
+		count->last_overruled = counts->root->n_objects;
 		if (count->overruled++ == 0)
 			count->first_overruled = arena_printf(counts->arena,
 			    "%s is overruled by %s for " STR_FMT,
@@ -136,21 +165,21 @@ static struct rule_count
 count_before(const struct rule_counts *counts, size_t i)
 {
 	return counts->sets[BEFORE]->rules.n == counts->sets[AFTER]->rules.n ?
-	    counts->by_rule[BEFORE][i] :
+	    *counts->by_rule[BEFORE][i] :
 	    (struct rule_count){ 0 };
 }
 
 void
 rule_counts_add(struct rule_counts *counts, const struct rule_comparison *object)
 {
-	struct rule_count *after = counts->by_rule[AFTER];
+	struct rule_count **after = counts->by_rule[AFTER];
 
-	counts->n_objects++;
+	counts->root->n_objects++;
 	count_side(counts, BEFORE, object);
 	count_side(counts, AFTER, object);
 	count_overruled(counts, object);
 	for (size_t i = 0; counts->is_document && i < counts->sets[AFTER]->rules.n; i++)
-		after[i].changes |= count_before(counts, i).last_match != after[i].last_match;
+		after[i]->changes |= count_before(counts, i).last_match != after[i]->last_match;
 }
 
 /* Listing */
@@ -160,19 +189,20 @@ row_value(const struct rule_counts *counts, int side, size_t i)
 {
 	struct arena *arena = counts->arena;
 	const struct rule *rule = &counts->sets[side]->rules.items[i];
-	const struct rule_count *count = &counts->by_rule[side][i];
+	const struct rule_count *count = counts->by_rule[side][i];
 	bool is_counted = rule->kind != RULE_EXEMPT;
 
 	return OBJECT(arena, { "rule", value_string_c(rule_kinds[rule->kind].name) },
 	    { "reason", row_text(rule->reason) }, { "file", value_string_c(rule->origin.file) },
 	    { "line", value_int(rule->origin.line) },
+	    { "region", counts == counts->root ? VALUE_UNDEF : value_string(counts->scope.region) },
 	    { "matches", is_counted ? value_int(count->matches) : VALUE_UNDEF },
 	    { "evaluated", is_counted ? value_int(count->evaluated) : VALUE_UNDEF },
 	    { "matches_before",
 		counts->is_document ? value_int(count_before(counts, i).matches) : VALUE_UNDEF },
 	    { "removed", side == BEFORE ? value_bool(true) : VALUE_UNDEF },
 	    { "empty_namespace",
-		counts->n_objects != 0 ? VALUE_UNDEF : row_text(counts->scope.namespace) });
+		counts->root->n_objects != 0 ? VALUE_UNDEF : row_text(counts->scope.namespace) });
 }
 
 static bool
@@ -184,26 +214,41 @@ has_rule(const struct rule_set *set, const struct rule *rule)
 	return false;
 }
 
+struct rule_rows {
+	VEC(struct value) list;
+};
+
+/* Adds the rules of the scope of `counts`. For a document, it adds those whose matches change. */
+static void
+add_own_rules(const struct rule_counts *counts, struct rule_rows *rows)
+{
+	const struct rule_set *after = counts->sets[AFTER];
+
+	for (size_t i = 0; i < after->rules.n; i++)
+		if (after->rules.items[i].origin.level == scope_level(counts->scope) &&
+		    (!counts->is_document || counts->by_rule[AFTER][i]->changes))
+			avec_push(counts->arena, &rows->list, row_value(counts, AFTER, i));
+}
+
 struct value
 rule_counts_list(const struct rule_counts *counts)
 {
 	const struct rule_set *before = counts->sets[BEFORE], *after = counts->sets[AFTER];
 	const enum scope_level own = scope_level(counts->scope);
-	VEC(struct value) rows = { 0 };
+	struct rule_rows rows = { 0 };
 
 	for (size_t i = 0; !counts->is_document && i < before->rules.n; i++) {
 		const struct rule *rule = &before->rules.items[i];
 		bool may_match = rule->kind == RULE_EXEMPT ||
-		    counts->by_rule[BEFORE][i].matches != 0;
+		    counts->by_rule[BEFORE][i]->matches != 0;
 
 		if (rule->origin.level == own && may_match && !has_rule(after, rule))
-			avec_push(counts->arena, &rows, row_value(counts, BEFORE, i));
+			avec_push(counts->arena, &rows.list, row_value(counts, BEFORE, i));
 	}
-	for (size_t i = 0; i < after->rules.n; i++)
-		if (after->rules.items[i].origin.level == own &&
-		    (!counts->is_document || counts->by_rule[AFTER][i].changes))
-			avec_push(counts->arena, &rows, row_value(counts, AFTER, i));
-	return value_array(rows.items, rows.n);
+	add_own_rules(counts, &rows);
+	for (size_t i = 0; counts->is_document && i < counts->regions.n; i++)
+		add_own_rules(counts->regions.items[i], &rows);
+	return value_array(rows.list.items, rows.list.n);
 }
 
 const char *
@@ -213,7 +258,7 @@ rule_counts_overruled(const struct rule_counts *counts)
 	size_t n = 0;
 
 	for (size_t i = 0; i < counts->sets[AFTER]->rules.n; i++) {
-		const struct rule_count *count = &counts->by_rule[AFTER][i];
+		const struct rule_count *count = counts->by_rule[AFTER][i];
 
 		if (count->overruled == 0 || n++ >= OVERRULED_LISTED_MAX)
 			continue;

@@ -35,6 +35,11 @@ struct rule_counts;
 struct rule_counts *rule_counts_new(struct arena *arena, struct scope scope,
     const struct policy_active versions[SIDES], bool is_document);
 
+/* Returns the counts for the objects of a region that has its own layer in `versions`. They add to
+ * `global`, which are those of "*", and which then also list the region's rules for a document. */
+struct rule_counts *rule_counts_add_region(struct rule_counts *global, struct scope region,
+    const struct policy_active versions[SIDES]);
+
 /* Adds an object's results under these policies. */
 void rule_counts_add(struct rule_counts *counts, const struct rule_comparison *object);
 
