@@ -134,7 +134,7 @@ class Organization:
     def reasons(self, namespace):
         """Returns the reasons of the rules that match a target now."""
         now = self.fleet.regent_json("explain", "target", f"{namespace}/deployment/web")["now"]
-        return {rule["reason"] for rule in now.get("rules", [])}
+        return {rule["reason"] for rule in now.get("rule_results", {}).get("matches", [])}
 
     def is_obeyed(self, namespace):
         row = self.fleet.regent_json("target", "show", f"{namespace}/deployment/web")
