@@ -260,3 +260,28 @@ def test_team_releases_in_several_clusters(fleet, second, tmp_path):
     push(second, POSTING, *SHOP)
     result = everywhere("rollback")
     assert result.code == REFUSED and "different active bundles" in result.err, result
+
+
+def test_team_that_sets_aside_an_outer_trip_is_reported(fleet):
+    scope, key = ("--region", "ap"), "ap/shop/circuit/pay"
+    rules = 'trip contains "maintenance" if input.service == "pay"\nsettings := {"timeout": "2s"}'
+    fleet.regent_json("circuit", "put", key, "-", "--create-region", stdin='{"service": "pay"}')
+    push(fleet, {"rules.closed": rules}, *scope)
+    team = make_folder(fleet, {"rules.slow": 'settings := {"timeout": "9s"}'})
+    pushed = fleet.regent("bundle", "push", team, *scope, "--namespace", "shop")
+    assert "is overruled by the region's settings" in pushed.err, pushed
+
+    def is_reported(mode):
+        problems = fleet.leader().status().get("problems", [])
+        causes = [
+            p["cause"] for p in problems if (p.get("key"), p["type"]) == (key, "rule_violated")
+        ]
+        return any("maintenance (ap: closed.rego:3)" in c and mode in c for c in causes)
+
+    fleet.regent_json("circuit", "override", key, "closed", "--for", "1h", "--note", "a test")
+    wait_until(lambda: is_reported("forced closed"), 60, lambda: fleet.regent("status"))
+    fleet.regent_json("circuit", "release", key)
+    spec = '{"service": "pay", "mode": "observe"}'
+    fleet.regent_json("circuit", "put", key, "-", *APPROVE, stdin=spec)
+    wait_until(lambda: is_reported("observe mode"), 60, lambda: fleet.regent("status"))
+    assert "upgrade" not in fleet.regent("explain", "circuit", key).out

@@ -361,6 +361,18 @@ add_calls(struct summary *s)
 	end_topic(s, "Metrics:");
 }
 
+/* The controller displays the mode `auto` of an observed circuit as "observe", which no row has. */
+static void
+add_unknown_circuit_values(struct summary *s, struct value row)
+{
+	struct arena *arena = arena_new();
+
+	if (str_eq_c(wire_str_or(row, "mode", STR("")), "observe"))
+		row = value_object_without(arena, row, value_string_c("mode"));
+	unknown_values_write(&row_circuit_table, row, s->out);
+	arena_free(arena);
+}
+
 static void
 summarize_circuit(struct summary *s)
 {
@@ -382,7 +394,7 @@ summarize_circuit(struct summary *s)
 		" (observe mode: the state denies no calls, but timeouts, retries and "
 		"max_concurrency apply).\n" :
 		".\n");
-	unknown_values_write(&row_circuit_table, circuit.raw, s->out);
+	add_unknown_circuit_values(s, circuit.raw);
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");

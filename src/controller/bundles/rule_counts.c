@@ -8,8 +8,8 @@ enum { OVERRULED_LISTED_MAX = 5 }; /* rules in the note */
 struct rule_count {
 	int64_t evaluated, matches; /* objects */
 	int64_t last_match; /* the object's number, because it can give several reasons */
-	int64_t overruled,
-	    last_overruled; /* like `matches`, for those that an outer rule overrules */
+	/* Like `matches` and `last_match`, for the objects for which an outer rule overrules it. */
+	int64_t overruled, last_overruled;
 	const char *first_overruled; /* describes the first of those */
 	bool changes; /* A document makes it start or stop matching an object. */
 };
@@ -18,8 +18,8 @@ struct rule_counts {
 	struct arena *arena;
 	struct scope scope;
 	const struct rule_set *sets[SIDES];
-	struct rule_count *
-	    *by_rule[SIDES]; /* The regions share the counters of the rules of "*". */
+	/* The regions share the counters of the rules of "*". */
+	struct rule_count **by_rule[SIDES];
 	struct rule_counts *root; /* those of the change's scope, which may be these */
 	VEC(struct rule_counts *) regions; /* only in the root */
 	int64_t n_objects; /* only in the root */
@@ -135,27 +135,40 @@ describe_match(struct arena *arena, const struct rule_match *match)
 	    rule_match_text(arena, match));
 }
 
+/* Describes what an outer scope has that overrules `own`, or returns NULL. */
+static const char *
+describe_overruler(struct arena *arena, const struct rule_results *results,
+    const struct rule_match *own)
+{
+	const struct rule_match *outer;
+
+	if (own->kind == RULE_SETTINGS)
+		return own->overruled_by;
+	outer = find_overruler(results, own);
+	return outer == NULL ? NULL : describe_match(arena, outer);
+}
+
 static void
 count_overruled(struct rule_counts *counts, const struct rule_comparison *object)
 {
 	const struct rule_results *results = &object->sides[AFTER].results;
 
 	for (size_t i = 0; i < results->matches.n; i++) {
-		const struct rule_match *own = &results->matches.items[i], *outer;
+		const struct rule_match *own = &results->matches.items[i];
 		struct rule_count *count = counts->by_rule[AFTER][own->rule];
+		const char *overruler;
 
 		if (own->origin.level != scope_level(counts->scope) ||
 		    count->last_overruled == counts->root->n_objects)
 			continue;
-		outer = find_overruler(results, own);
-		if (outer == NULL)
+		overruler = describe_overruler(counts->arena, results, own);
+		if (overruler == NULL)
 			continue;
 		count->last_overruled = counts->root->n_objects;
 		if (count->overruled++ == 0)
 			count->first_overruled = arena_printf(counts->arena,
 			    "%s is overruled by %s for " STR_FMT,
-			    describe_match(counts->arena, own),
-			    describe_match(counts->arena, outer), STR_ARG(object->key));
+			    describe_match(counts->arena, own), overruler, STR_ARG(object->key));
 	}
 }
 

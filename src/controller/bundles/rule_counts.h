@@ -48,6 +48,6 @@ void rule_counts_add(struct rule_counts *counts, const struct rule_comparison *o
  * start or stop matching an object. */
 struct value rule_counts_list(const struct rule_counts *counts);
 
-/* Returns one line about the limits that a rule of an outer scope overrules after the change, or
+/* Returns one line about the rules that one of an outer scope overrules after the change, or
  * "". It has the reason and the origin of that rule. */
 const char *rule_counts_overruled(const struct rule_counts *counts);

@@ -233,6 +233,8 @@ add_definition(struct rule_facts *facts, const struct rule_match *matches, size_
 	vec_push(&facts->uses, use);
 	if (matches[0].kind == RULE_WARN)
 		add_warning(facts, matches, n);
+	if (matches[0].kind == RULE_TRIP && matches[0].origin.level != LEVEL_NAMESPACE)
+		set_limit_fact(facts, RULE_FACT_OUTER_TRIP, &matches[0]);
 }
 
 void

@@ -275,6 +275,19 @@ explain_stored_entry(struct explain *explain, const struct policy_layer *layer,
 	return e;
 }
 
+/* A layer that does not load now may have worked at the time, before its files were pruned. It is
+ * therefore no failure of the decision, and `rules_error` reports it instead. */
+static void
+remove_load_failures(const struct policy *policy, struct rule_results *results)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < results->failures.n; i++)
+		if (policy_layer(policy, results->failures.items[i].origin.level)->error == NULL)
+			results->failures.items[n++] = results->failures.items[i];
+	results->failures.n = n;
+}
+
 /* Evaluates the composable rules of `policy` again for the stored input. */
 static void
 explain_stored_rules(struct explain *explain, const struct policy *policy)
@@ -288,6 +301,7 @@ explain_stored_rules(struct explain *explain, const struct policy *policy)
 	request.scratch = arena_new();
 	rules_evaluate(policy_rule_set(policy), &request, arena, &results);
 	arena_free(request.scratch);
+	remove_load_failures(policy, &results);
 	explain->rule_results = value_copy(arena,
 	    explain_rule_results(arena, viewer_of(explain), &results, false));
 	explain->reasons = value_merge(arena, explain->reasons,

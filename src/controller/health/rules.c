@@ -94,7 +94,30 @@ check_overruled(const struct object_check *s)
 			  "exclude this target from it." });
 	add_overruled(s, RULE_FACT_OVERRULED,
 	    (struct problem){ .type = PROBLEM_RULE_OVERRULED,
-		.remedy = "If this order is not intended, change one of the rules." });
+		.remedy = "If this order is not intended, change the overruled rule, or ask the "
+			  "author of the other one for an exception." });
+}
+
+/* A team decides about its own circuit, but the author of an outer `trip` must learn of it. */
+static void
+check_outer_trip(const struct object_check *s)
+{
+	const char *trip = s->facts->rules.texts[RULE_FACT_OUTER_TRIP];
+	const bool is_observed = s->facts->mode == BREAKER_OBSERVE;
+
+	if (trip == NULL || !(is_observed || s->facts->mode == BREAKER_FORCED_CLOSED))
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_RULE_VIOLATED,
+		.delay_s = s->tick_s,
+		.hold_s = HOLD_TICKS * s->tick_s,
+		.summary = arena_printf(s->arena, "%s allows calls against a rule", s->name),
+		.cause = arena_printf(s->arena, "%s matches, but the circuit is %s.", trip,
+		    is_observed ? "in observe mode" : "forced closed"),
+		.remedy = arena_printf(s->arena,
+		    "%s If the calls are intended, the rule's author can exclude this circuit.",
+		    is_observed ? "Remove `mode: observe` from the spec." :
+				  "End the override or the emergency stop.") });
 }
 
 void
@@ -104,4 +127,6 @@ health_check_rules(const struct object_check *s)
 	check_failures(s);
 	if (s->object->kind == ROW_TARGET)
 		check_overruled(s);
+	else
+		check_outer_trip(s);
 }

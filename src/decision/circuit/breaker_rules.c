@@ -170,6 +170,7 @@ breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object,
 	add_results(object->arena, &rules->results,
 	    object_evaluate_rules(object, RULE_BIT(RULE_SETTINGS), input));
 	add_trips(rules, input);
+	settings_rules_mark_overruled(object->arena, &rules->results);
 }
 
 void

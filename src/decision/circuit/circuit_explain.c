@@ -218,7 +218,7 @@ explain_trip(const struct circuit_ctx *d, struct buf *out)
 	}
 	for (size_t i = 0; i < results->matches.n; i++) {
 		match = &results->matches.items[i];
-		if (match->effect == RULE_OVERRULED) {
+		if (match->kind == RULE_TRIP && match->effect == RULE_OVERRULED) {
 			buf_printf(out, "%s matches, but is overruled by %s; ",
 			    rule_match_text(d->object.arena, match), match->overruled_by);
 			return;

@@ -135,6 +135,10 @@ struct object;
 struct value settings_rules_combine(const struct object *object, struct value of_entry_point,
     const struct rule_results *results);
 
+/* Marks each match of `settings` as overruled if an outer layer gives one of its fields another
+ * value. Its other fields still apply. */
+void settings_rules_mark_overruled(struct arena *arena, struct rule_results *results);
+
 /* Comparing settings (setting_diff.c) */
 
 typedef void setting_difference_fn(void *data, enum row_object kind,

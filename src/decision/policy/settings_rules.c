@@ -126,6 +126,50 @@ reconcile_backoff(struct arena *arena, struct value settings,
 	return value_object_with(arena, settings, value_string_c("retries"), retries);
 }
 
+/* Merges each match of `settings` into the entry of its level. */
+static void
+merge_by_level(struct arena *arena, const struct rule_results *results,
+    struct value by_level[SCOPE_LEVELS])
+{
+	for (size_t i = 0; i < results->matches.n; i++) {
+		const struct rule_match *match = &results->matches.items[i];
+		struct value *layer = &by_level[match->origin.level];
+
+		if (match->kind == RULE_SETTINGS)
+			*layer = merge_members(arena, NULL, *layer, match->settings, STRICTER_WINS);
+	}
+}
+
+/* Returns true if both have a field, with different values. */
+static bool
+contradict(struct arena *arena, struct value a, struct value b)
+{
+	struct value a_wins = merge_members(arena, NULL, b, a, ADDED_WINS);
+
+	return !value_eq(a_wins, merge_members(arena, NULL, a_wins, b, ADDED_WINS));
+}
+
+void
+settings_rules_mark_overruled(struct arena *arena, struct rule_results *results)
+{
+	struct value by_level[SCOPE_LEVELS] = { VALUE_UNDEF, VALUE_UNDEF, VALUE_UNDEF };
+
+	merge_by_level(arena, results, by_level);
+	for (size_t i = 0; i < results->matches.n; i++) {
+		struct rule_match *match = &results->matches.items[i];
+
+		for (int level = (int)match->origin.level + 1;
+		     match->kind == RULE_SETTINGS && level < SCOPE_LEVELS; level++) {
+			if (!value_defined(by_level[level]) ||
+			    !contradict(arena, match->settings, by_level[level]))
+				continue;
+			match->effect = RULE_OVERRULED;
+			match->overruled_by = level == LEVEL_GLOBAL ? "the settings of *" :
+								      "the region's settings";
+		}
+	}
+}
+
 struct value
 settings_rules_combine(const struct object *object, struct value of_entry_point,
     const struct rule_results *results)
@@ -140,13 +184,7 @@ settings_rules_combine(const struct object *object, struct value of_entry_point,
 	if (rule_results_highest(results, RULE_SETTINGS) == NULL)
 		return of_entry_point;
 	by_level[entry_level] = merge_members(arena, NULL, VALUE_UNDEF, of_entry_point, ADDED_WINS);
-	for (size_t i = 0; i < results->matches.n; i++) {
-		const struct rule_match *match = &results->matches.items[i];
-		struct value *layer = &by_level[match->origin.level];
-
-		if (match->kind == RULE_SETTINGS)
-			*layer = merge_members(arena, NULL, *layer, match->settings, STRICTER_WINS);
-	}
+	merge_by_level(arena, results, by_level);
 	for (int level = 0; level < SCOPE_LEVELS; level++)
 		all = merge_members(arena, NULL, all, by_level[level], ADDED_WINS);
 	return reconcile_backoff(arena, all, by_level);

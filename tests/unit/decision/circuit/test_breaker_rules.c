@@ -426,6 +426,12 @@ TEST(outer_settings_win_by_field)
 	assert_true(value_eq(fixture_get(w.row, "settings"),
 	    fixture_json(&w,
 		"{\"timeout\": \"3s\", \"max_concurrency\": 20, \"retries\": {\"max\": 1}}")));
+	for (size_t i = 0; i < w.result.rules.matches.n; i++) {
+		const struct rule_match *match = &w.result.rules.matches.items[i];
+
+		assert_int_equal(match->effect == RULE_OVERRULED,
+		    match->origin.level != LEVEL_GLOBAL);
+	}
 	fixture_fini(&w);
 }
 
