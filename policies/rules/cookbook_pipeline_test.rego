@@ -79,7 +79,9 @@ test_max_overrules_every_rule if size(object.union(critical, {"max": 5}), 20, {}
 # Returns the state of a circuit at which 15% of the calls fail.
 state(labels) := results[0].state if {
 	tick := {"time": friday_noon, "input": {"metrics": {"error_rate": 0.15}}}
-	results := regent.pipeline({"kind": "circuit", "labels": labels}, [tick]) with data.regent as {}
+	documents := {"shared": {"thresholds": {"error_rate": 0.05}}}
+	results := regent.pipeline({"kind": "circuit", "labels": labels}, [tick]) with data.external as documents
+		with data.regent as {}
 }
 
 test_trip_opens_its_circuit_and_others_keep_the_default if {

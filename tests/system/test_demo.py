@@ -115,7 +115,7 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         "has 9 replicas for the sale",
         "is rolled back",
         "FAILED",
-        "version 2 stays active",
+        "is stopped before it decides anything",
         "is the new leader",
         "replicas keep up",
         "back in the cluster",

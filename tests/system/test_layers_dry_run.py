@@ -163,7 +163,7 @@ def test_global_push_is_judged_and_counted_under_each_region(fleet, org):
     spec = json.dumps(SPEC | {"replicas": 12})
     fleet.regent_json("target", "put", "bare/a/deployment/web", "-", "--create-region", stdin=spec)
     ok(org.all.push(FLOOR % 12))
-    ok(org.region.push(CEILING % 2))
+    ok(org.region.push(CEILING % 2, "--approve", "the floor pins it"))
     result = org.all.push(FLOOR % 1)
     held(result, f"{org.shop.key}: 12 -> 2")
     assert "3 of 3" in result.out and "the limit" not in result.out and "bare" not in result.err
