@@ -338,13 +338,14 @@ class Benchmark:
         pushed = leader.regent("bundle", "push", folder, "--region", "eu", timeout="120s")
         assert pushed.code == 0, pushed
         self.report("rules.tick", tick_cpu_ms(leader, ticks))
-        check_rules_applied(leader)
+        check_rules_applied(leader, target(0))
 
     def layers(self):
         """200 teams with five packages each, over 10,000 targets, beside one bundle for all.
 
-        Both evaluate the same five packages for each target. Each team
-        then gets a document of its own, and all read one shared document of 1 MiB.
+        The one bundle has the same 1,000 packages, each with a condition on the namespace. A bundle
+        of only five packages shows the least that these rules can cost. In the end, each team has
+        a document of its own, and all read one shared document of 1 MiB.
         """
         leader, ticks = self.start_cluster().leader(), max(1, self.options.seconds // TICK_S)
         teams = [["--region", "eu", "--namespace", f"team{i}"] for i in range(TEAMS)]
@@ -360,19 +361,29 @@ class Benchmark:
             TEAMS * TEAM_TARGETS,
             lambda i: (f"eu/team{i % TEAMS}/deployment/t{i}", spec_for_rules(i)),
         )
-        write_team_rules(f"{folder}/one", 0)
-        run("bundle", "push", f"{folder}/one", "--region", "eu", "--yes")
-        one_bundle = tick_cpu_ms(leader, ticks)
-        self.report("layers.one_bundle.tick", one_bundle)
 
+        def measure(name):
+            cpu_ms = tick_cpu_ms(leader, ticks)
+            check_rules_applied(leader, "eu/team0/deployment/t0")
+            self.report(name, cpu_ms)
+            return cpu_ms
+
+        write_team_rules(f"{folder}/five", 0)
+        run("bundle", "push", f"{folder}/five", "--region", "eu", "--yes")
+        measure("layers.five_packages.tick")
         run("bundle", "rollback", "--region", "eu")
+
+        for i in range(TEAMS):
+            write_team_rules(f"{folder}/one", i, f'input.namespace == "team{i}"')
+        run("bundle", "push", f"{folder}/one", "--region", "eu", "--yes")
+        one_bundle = measure("layers.one_bundle.tick")
+        run("bundle", "rollback", "--region", "eu")
+
         for i, scope in enumerate(teams):
             write_team_rules(f"{folder}/{i}", i)
             run("bundle", "push", f"{folder}/{i}", *scope, "--yes")
             run("data", "put", "own", "-", *scope, stdin=str(i))
-        layered = tick_cpu_ms(leader, ticks)
-        self.report("layers.tick", layered)
-        self.report("layers.over_one_bundle", layered / one_bundle)
+        self.report("layers.over_one_bundle", measure("layers.tick") / one_bundle)
 
         before_mib = leader.resident_mib()
         table = {f"key{i}": "x" * 1000 for i in range(1000)}
@@ -457,14 +468,12 @@ def spec_for_rules(i):
     return {**(SCALED, FORECAST)[i % 2], **rule_files.labels_and_parameters(i)}
 
 
-def write_team_rules(folder, team):
+def write_team_rules(folder, team, condition="true"):
     """Writes packages that match every target, and leave its size as it is."""
     for n in range(TEAM_PACKAGES):
-        rule = (
-            f'at_most["limit {n}"] := input.spec.max + {team} if '
-            "not data.external.shared.table[input.deployment]"
-        )
-        fleet.write(folder, f"p{n}.rego", f"package rules.p{n}\n\n{rule}\n")
+        name, body = f"team{team}_{n}", "not data.external.shared.table[input.deployment]"
+        rule = f'at_most["limit {n}"] := input.spec.max + {team} if {{ {condition}; {body} }}'
+        fleet.write(folder, f"{name}.rego", f"package rules.{name}\n\n{rule}\n")
 
 
 def has_full_window(leader):
@@ -486,12 +495,12 @@ def tick_cpu_ms(leader, ticks):
     return (cpu_s_after(first + ticks) - before) * 1000 / ticks
 
 
-def check_rules_applied(leader):
+def check_rules_applied(leader, key):
     """A tick is also cheap if rules fail, or if the region's CPU budget cuts it short."""
     _, metrics = fleet.http_get(leader.http, "/metrics")
     pattern = r'^regent_(?:region_limited_time|evaluation_failures(?!.*"undefined")).* [1-9].*'
     assert not re.findall(pattern, metrics, re.M), re.findall(pattern, metrics, re.M)
-    explanation = leader.regent("explain", "target", target(0))
+    explanation = leader.regent("explain", "target", key)
     assert ".rego:" in explanation.out, explanation
 
 

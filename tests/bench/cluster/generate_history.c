@@ -176,8 +176,8 @@ add_checkpoint(struct generator *gen, struct arena *arena, int64_t minute)
 	if (n != 0)
 		add_record(gen, HISTORY_CHECKPOINT, "eu/*", tick_ns,
 		    ROW_WRITE(arena, checkpoint, .region = value_string_c("eu"),
-			.tick = value_int(tick_ns), .version = value_int(1),
-			.full = value_bool(is_full), .observed = value_object_from(pairs, n)));
+			.tick = value_int(tick_ns), .full = value_bool(is_full),
+			.observed = value_object_from(pairs, n)));
 }
 
 static enum err

@@ -33,7 +33,7 @@ group_growth() {
 		rules.none.tick) set -- ms ;;
 		rules.tick) set -- ms '<=' 1000 ;;
 		layers.*tick) set -- ms ;;
-		layers.over_one_bundle) set -- x '<=' 1.25 1 ;;
+		layers.over_one_bundle) set -- x '<=' 1 ;;
 		layers.document.memory) set -- MiB '<=' 40 ;; # A copy for each team takes over 200.
 		failover.ticks.missed) set -- ticks '<=' 0 ;;
 		failover.forecasts.lost) set -- % '<=' 0 ;;
