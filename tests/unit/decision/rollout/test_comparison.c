@@ -107,8 +107,7 @@ play(const struct scenario *s, struct run *r)
 				"\"%s\", \"min\": 0, \"max\": 500}}",
 				key, s->replicas ? s->replicas : 10,
 				circuits ? strrchr(key, '/') + 1 : "")),
-			str_from_c(key), { baseline, 1, 1, "" }, { w->policy, 2, 2, "" },
-			s->treated };
+			str_from_c(key), { baseline, 1, 1 }, { w->policy, 2, 2 }, s->treated };
 	}
 	for (int t = -7; t < (s->ticks ? s->ticks : TICKS); t++) {
 		w->tick.tick_ns = (T0 + 10 * t) * NS_PER_S;
