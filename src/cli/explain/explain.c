@@ -677,7 +677,7 @@ explain_call_settings(const struct row_circuit *circuit, struct buf *out)
 		buf_printf(out, "not shown by this version of regent: %.*s\n",
 		    (int)strcspn(unknown.text, ";"), unknown.text);
 	if (status.settings_error.len != 0) {
-		buf_add_c(out, "invalid call settings, keeping the last valid ones: ");
+		buf_add_c(out, "invalid call settings, which are not applied: ");
 		show_text(value_string(status.settings_error), out);
 		buf_add_byte(out, '\n');
 	}

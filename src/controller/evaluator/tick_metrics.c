@@ -185,8 +185,8 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 	if (began || object->state < 0)
 		metric_add(gauges->metrics, METRIC_INCIDENTS, object->key, NULL, began);
 	if (result->settings_error != NULL && !object->settings_invalid)
-		log_warn("invalid call settings, keeping the last valid ones: circuit=%s error=%s",
-		    object->key, result->settings_error);
+		log_warn("invalid call settings are not applied: circuit=%s error=%s", object->key,
+		    result->settings_error);
 	object->settings_invalid = result->settings_error != NULL;
 	export_values(gauges, ROW_CIRCUIT, object, now);
 	export_state(gauges, object, (int)breaker_effective(result->mode, result->state),

@@ -132,6 +132,7 @@ struct conditions {
 	const struct policy *policy;
 	struct rego_eval eval;
 	struct value all;
+	struct rego_timer timer; /* of the namespace's rules */
 };
 
 /* Adds the conditions of `rule`, and of the other definitions with its path in its layer. */
@@ -151,6 +152,7 @@ add_conditions(struct conditions *conditions, const struct rule *rule)
 	if (value_defined(wire_get(conditions->all, name)))
 		return;
 	conditions->eval.data = layer->data;
+	conditions->eval.timer = rule->origin.level == LEVEL_NAMESPACE ? &conditions->timer : NULL;
 	if (conditions->all.len == CONDITIONS_MAX) {
 		name = "~omitted"; /* It sorts last. */
 		text = value_string_c("The conditions of further rules are omitted.\n");
@@ -169,7 +171,7 @@ explain_rule_conditions(struct arena *arena, struct explain_viewer viewer,
 {
 	const struct rule_set *set = policy_rule_set(policy);
 	struct conditions conditions = { arena, viewer, policy, request->eval,
-		value_object_from(NULL, 0) };
+		value_object_from(NULL, 0), namespace_timer() };
 
 	for (size_t rank = 0; rank < ARRAY_LEN(effects_by_rank); rank++)
 		for (size_t i = 0; i < results->matches.n; i++)

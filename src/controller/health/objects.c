@@ -699,7 +699,8 @@ check_circuit(const struct object_check *s)
 		    (struct problem){ .type = PROBLEM_INVALID_CALL_SETTINGS,
 			.summary = arena_printf(s->arena, "The call settings of %s are invalid",
 			    s->name),
-			.cause = arena_printf(s->arena, "The last valid ones apply. %s",
+			.cause = arena_printf(s->arena,
+			    "Those of the outer scopes apply, or else the last valid ones. %s",
 			    s->facts->texts[FACT_SETTINGS_ERROR]),
 			.remedy =
 			    "Correct the policy's rule `settings`, or the data that it reads." });

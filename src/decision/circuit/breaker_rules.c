@@ -431,12 +431,8 @@ breaker_rules_call_settings(const struct breaker_rules *rules, struct value inpu
 {
 	struct value settings = VALUE_UNDEF;
 	const char *error = evaluate_call_settings(rules->object, input, &settings);
-	const char *combined_error;
+	const char *combined_error = settings_rules_combine(rules->object, settings,
+	    &rules->results, ret);
 
-	settings = settings_rules_combine(rules->object, settings, &rules->results);
-	combined_error = object_check_call_settings(rules->object, settings);
-	if (combined_error != NULL)
-		return combined_error;
-	*ret = settings;
-	return error;
+	return combined_error != NULL ? combined_error : error;
 }

@@ -423,12 +423,11 @@ settings_value(struct breaker_set *set)
 	else if (value_defined(own) && d->settings_error == NULL &&
 	    object_has_new_bundles(&d->object))
 		own = none;
-	now = settings_rules_combine(&d->object, own, &d->rules.results);
-	error = object_check_call_settings(&d->object, now);
-	if (error != NULL) {
+	error = settings_rules_combine(&d->object, own, &d->rules.results, &now);
+	if (error != NULL)
 		d->settings_error = error;
+	if (error != NULL && !value_defined(now))
 		return VALUE_UNDEF;
-	}
 	set->entry_settings = VALUE_UNDEF;
 	if (rule_results_highest(&d->rules.results, RULE_SETTINGS) != NULL && value_defined(now))
 		set->entry_settings = value_defined(own) ? own : none;

@@ -131,9 +131,12 @@ struct object;
 /* Call settings from several packages (settings_rules.c) */
 
 /* Merges the valid settings of the entry point, which may be undefined, with those of the
- * matches in `results`. Returns undefined if there are none. */
-struct value settings_rules_combine(const struct object *object, struct value of_entry_point,
-    const struct rule_results *results);
+ * matches in `results`, into *ret. That is undefined if there are none.
+ *
+ * Returns NULL, or why the whole is invalid. *ret then has only the settings of outer layers, or is
+ * undefined if those give no valid ones. */
+const char *settings_rules_combine(const struct object *object, struct value of_entry_point,
+    const struct rule_results *results, struct value *ret);
 
 /* Marks each match of `settings` as overruled if an outer layer gives one of its fields another
  * value. Its other fields still apply. */
@@ -173,6 +176,7 @@ struct object {
 	const struct tick *tick;
 	struct arena *arena; /* Owns the result. */
 	struct arena *scratch; /* Reset for each evaluation. */
+	struct rego_timer *timer; /* Of its namespace's rules. Zones and instances share it. */
 	/* Exactly one of the two rows is set. */
 	const struct row_target *target;
 	const struct row_circuit *circuit;

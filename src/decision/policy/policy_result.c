@@ -53,6 +53,7 @@ eval_options(const struct object *object, const struct layer *layer, struct valu
 		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : POLICY_FUEL,
 		    .memory = POLICY_MEMORY_MAX },
 		.cancel = tick->cancel,
+		.timer = layer == NULL ? object->timer : NULL,
 		.fuel_used = tick->fuel_used };
 }
 

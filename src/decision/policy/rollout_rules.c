@@ -27,7 +27,9 @@ static const char *
 check_deny_rule(const struct layer *layer, const struct row_rollout *rollout, int64_t tick_ns,
     struct arena *arena)
 {
+	struct rego_timer timer = namespace_timer();
 	const struct rego_eval eval = { .data = layer->info.data,
+		.timer = scope_level(layer->info.scope) == LEVEL_NAMESPACE ? &timer : NULL,
 		.precomputed = layer->info.precomputed,
 		.now_ns = tick_ns,
 		.limits = { .fuel = POLICY_FUEL, .memory = POLICY_MEMORY_MAX },

@@ -342,6 +342,8 @@ evaluate_package(const struct rule_set *set, size_t first, const struct rule_req
 		run.eval.precomputed = layer->precomputed;
 	}
 	run.eval.limits.fuel = rule_set_fuel(set, origin->level, run.eval.limits.fuel);
+	if (origin->level != LEVEL_NAMESPACE)
+		run.eval.timer = NULL;
 	arena_reset(run.scratch);
 	for (; i < set->rules.n && rule_origin_same_package(&rules[i].origin, origin); i++)
 		if (run.failure.error == OK && is_selected(&rules[i], request))
@@ -380,13 +382,17 @@ void
 rules_evaluate(const struct rule_set *set, const struct rule_request *request, struct arena *arena,
     struct rule_results *results)
 {
+	struct rego_timer timer = namespace_timer();
+	struct rule_request timed = *request;
 	size_t i = 0;
 
+	if (timed.eval.timer == NULL)
+		timed.eval.timer = &timer;
 	if (request->package == NULL)
 		add_unloaded_layers(set, request, arena, results);
 	while ((set->kinds & request->kinds) != 0 && i < set->rules.n)
 		if (is_selected(&set->rules.items[i], request))
-			i = evaluate_package(set, i, request, arena, results);
+			i = evaluate_package(set, i, &timed, arena, results);
 		else
 			i++;
 }

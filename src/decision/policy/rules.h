@@ -131,6 +131,14 @@ void rule_set_add_layer(struct rule_set *all, const struct rule_set *rules,
  * of the layer's total, so none can use up another's. */
 uint64_t rule_set_fuel(const struct rule_set *set, enum scope_level level, uint64_t fuel);
 
+/* Returns a timer for the rules of a namespace, which share it while they run for one object. Their
+ * fuel lasts for about a fifth of it. The rules of outer scopes are trusted, and have only fuel. */
+static inline struct rego_timer
+namespace_timer(void)
+{
+	return (struct rego_timer){ .limit_ms = 1000 };
+}
+
 /* Frees the rules, and leaves an empty set. */
 void rule_set_fini(struct rule_set *set);
 
@@ -173,7 +181,9 @@ struct rule_request {
 	unsigned kinds; /* The RULE_BIT() of each kind to evaluate. */
 	enum scope_level least_level; /* Inner layers do not run. */
 	const struct rule_origin *package; /* Only its package runs, unless it is NULL. */
-	struct rego_eval eval; /* Its limits are per package; see rule_set_fuel(). */
+	/* Its limits are per package; see rule_set_fuel(). Its timer binds only the namespace's
+	 * layer, which gets a new namespace_timer() if it has none. */
+	struct rego_eval eval;
 	struct arena *scratch; /* It is reset, so it must not own the input. */
 };
 

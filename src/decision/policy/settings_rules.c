@@ -170,22 +170,51 @@ settings_rules_mark_overruled(struct arena *arena, struct rule_results *results)
 	}
 }
 
-struct value
+static struct value
+merge_levels(struct arena *arena, const struct value by_level[SCOPE_LEVELS])
+{
+	struct value all = VALUE_UNDEF;
+
+	for (int level = 0; level < SCOPE_LEVELS; level++)
+		all = merge_members(arena, NULL, all, by_level[level], ADDED_WINS);
+	return reconcile_backoff(arena, all, by_level);
+}
+
+/* Returns the valid settings of the outer layers, without as few inner ones as possible, or
+ * undefined. An inner scope could otherwise escape them by making the whole invalid. */
+static struct value
+merge_outer_levels(const struct object *object, struct value by_level[SCOPE_LEVELS])
+{
+	for (int level = 0; level < LEVEL_GLOBAL; level++) {
+		struct value outer;
+
+		by_level[level] = VALUE_UNDEF;
+		outer = merge_levels(object->arena, by_level);
+		if (outer.len != 0 && object_check_call_settings(object, outer) == NULL)
+			return outer;
+	}
+	return VALUE_UNDEF;
+}
+
+const char *
 settings_rules_combine(const struct object *object, struct value of_entry_point,
-    const struct rule_results *results)
+    const struct rule_results *results, struct value *ret)
 {
 	const struct policy_layer *entry = policy_circuit_layer(object->tick->active.policy);
 	/* Without an entry point, these are the settings that the circuit already has. */
 	enum scope_level entry_level = entry != NULL ? scope_level(entry->scope) : LEVEL_REGION;
 	struct value by_level[SCOPE_LEVELS] = { VALUE_UNDEF, VALUE_UNDEF, VALUE_UNDEF };
-	struct value all = VALUE_UNDEF;
+	struct value all = of_entry_point;
 	struct arena *arena = object->arena;
+	const char *error;
 
-	if (rule_results_highest(results, RULE_SETTINGS) == NULL)
-		return of_entry_point;
-	by_level[entry_level] = merge_members(arena, NULL, VALUE_UNDEF, of_entry_point, ADDED_WINS);
-	merge_by_level(arena, results, by_level);
-	for (int level = 0; level < SCOPE_LEVELS; level++)
-		all = merge_members(arena, NULL, all, by_level[level], ADDED_WINS);
-	return reconcile_backoff(arena, all, by_level);
+	if (rule_results_highest(results, RULE_SETTINGS) != NULL) {
+		by_level[entry_level] = merge_members(arena, NULL, VALUE_UNDEF, of_entry_point,
+		    ADDED_WINS);
+		merge_by_level(arena, results, by_level);
+		all = merge_levels(arena, by_level);
+	}
+	error = object_check_call_settings(object, all);
+	*ret = error == NULL ? all : merge_outer_levels(object, by_level);
+	return error;
 }

@@ -284,6 +284,8 @@ object_begin(struct object *object, int64_t decided_ns)
 	if (!key_split(object) || decided_ns >= tick->tick_ns)
 		return false;
 	object->scratch = tick->scratch != NULL ? tick->scratch : arena_new();
+	object->timer = arena_alloc(object->arena, sizeof(*object->timer));
+	*object->timer = namespace_timer();
 	if (!object->override->known) {
 		object->override = NULL;
 	} else if (object->override->until <= tick->tick_ns) {

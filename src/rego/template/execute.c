@@ -583,6 +583,8 @@ run_iteration(struct runner *r, const struct action *a, struct variable key, str
 	unsigned n = a->pipe->n_variables;
 	enum flow flow;
 
+	if (!charge_step(r)) /* The body may be empty. */
+		return FLOW_FAILED;
 	if (n == 1)
 		set_variable(r, a->pipe->variables[0], item);
 	if (n == 2) {

@@ -18,6 +18,16 @@ enum { REGO_DEPTH_DEFAULT = 10000 };
 #define REGO_FUEL_DEFAULT UINT64_C(2000000000)
 #define REGO_MEMORY_DEFAULT ((size_t)1 << 30)
 
+/* Limits the CPU time of consecutive evaluations on one thread. Set `limit_ms`, and zero the rest.
+ *
+ * Fuel gives the same result on every machine, but a step can cost far more than its fuel, as the
+ * lookup of a key of a megabyte does. A timer is the backstop for a policy that is not trusted. */
+struct rego_timer {
+	unsigned limit_ms;
+	int64_t due_ns; /* The monotonic time before which the limit cannot be reached. */
+	int64_t start_ns; /* The thread's CPU time at the start; 0 during the first millisecond. */
+};
+
 /* A cache for consecutive evaluations of one policy with the same data. It
  * holds the results of deterministic rules that read no input, so only the
  * first evaluation pays for them. It is not thread-safe. */
@@ -39,7 +49,7 @@ enum rego_op {
 	REGO_OP__COUNT
 };
 
-/* Instrumentation hooks. The caller provides the clock, since the engine has none. */
+/* Instrumentation hooks. The caller provides the clock. */
 struct rego_meter {
 	int64_t (*now_ns)(void);
 	void (*record)(struct rego_meter *meter, enum rego_op op, int64_t ns);
@@ -58,6 +68,7 @@ struct rego_eval {
 	bool plain; /* Uses only the IR interpreter, as a reference. */
 	struct rego_limits limits;
 	const atomic_bool *cancel; /* Another thread sets it to cancel; may be NULL. */
+	struct rego_timer *timer; /* May be NULL. Its end is an ERR_LIMIT. */
 	/* Receives non-fatal builtin errors; may be NULL. */
 	struct rego_errors *builtin_errors;
 	struct buf *print; /* Receives print() output; may be NULL. */

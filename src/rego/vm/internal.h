@@ -19,6 +19,8 @@ enum {
 	VM_RETURN = 1 << 20, /* Greater than any break. */
 
 	VM_SLICE = 1024, /* Steps between checks of the limits. */
+	/* The same with a timer. The slowest step compares 256 MiB, in about 30 ms. */
+	VM_TIMED_SLICE = 16,
 	VM_C_STACK_MAX = 3 << 20, /* Bytes of C stack below vm_run(). */
 	VM_STACK_FIRST = 256, /* Locals that need no allocation. */
 	VM_STACK_CHUNK = 16384, /* Minimum locals in a stack chunk. */
@@ -286,7 +288,7 @@ bool vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc, cons
     PRINTF_LIKE(4, 5);
 /* Records an ERR_LIMIT error and returns false. */
 bool vm_fail_limit(struct vm *vm, const char *fmt, ...) PRINTF_LIKE(2, 3);
-/* Checks fuel, memory and cancellation, and starts a new slice. */
+/* Checks fuel, memory, time and cancellation, and starts a new slice. */
 bool vm_refuel(struct vm *vm);
 /* Checks that `bytes` more fit in the memory budget. Records an error if not. */
 bool vm_reserve(struct vm *vm, size_t bytes);

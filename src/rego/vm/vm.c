@@ -1,5 +1,5 @@
 /* Evaluation setup and teardown, and the enforcement of resource limits: fuel
- * (gas metering), memory, value size and cancellation. */
+ * (gas metering), memory, value size, time and cancellation. */
 #include "rego/vm/vm.h"
 
 #include <assert.h>
@@ -67,16 +67,45 @@ fail_cancelled(struct vm *vm)
 	return false;
 }
 
+/* Reading the thread's CPU time is a system call. The monotonic clock is cheap and never slower, so
+ * it says when that is needed. Most evaluations end within the first millisecond, which is free. */
+static bool
+check_timer(struct vm *vm)
+{
+	struct rego_timer *timer = vm->eval->timer;
+	const int64_t now_ns = clock_mono_ns();
+	int64_t thread_ns, left_ns;
+
+	if (timer->due_ns == 0)
+		timer->due_ns = now_ns + NS_PER_MS;
+	if (now_ns < timer->due_ns)
+		return true;
+	thread_ns = clock_thread_ns();
+	if (timer->start_ns == 0)
+		timer->start_ns = thread_ns;
+	left_ns = timer->limit_ms * NS_PER_MS - (thread_ns - timer->start_ns);
+	timer->due_ns = now_ns + MAX(left_ns, 0);
+	return left_ns > 0 ||
+	    vm_fail_limit(vm, "evaluation stopped: more than %u ms of CPU time", timer->limit_ms);
+}
+
 inline bool
 vm_refuel(struct vm *vm)
 {
+	uint64_t slice = VM_SLICE;
+
 	if (vm_is_cancelled(vm->eval))
 		return fail_cancelled(vm);
 	if (arena_over(vm->arena))
 		return fail_memory(vm);
 	if (vm->fuel == 0)
 		return fail_fuel(vm);
-	vm->slice = (uint32_t)MIN(vm->fuel, (uint64_t)VM_SLICE);
+	if (vm->eval->timer != NULL) {
+		if (!check_timer(vm))
+			return false;
+		slice = VM_TIMED_SLICE;
+	}
+	vm->slice = (uint32_t)MIN(vm->fuel, slice);
 	vm->fuel -= vm->slice;
 	return true;
 }
@@ -104,7 +133,7 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 		return fail_fuel(vm);
 	}
 	vm->fuel -= n;
-	return true;
+	return vm->eval->timer == NULL || check_timer(vm);
 }
 
 bool

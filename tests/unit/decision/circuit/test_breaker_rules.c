@@ -509,6 +509,23 @@ TEST(settings_merge_by_field_in_any_order)
 	}
 }
 
+TEST(team_cannot_escape_outer_settings_with_an_invalid_merge)
+{
+#define LARGE(key) \
+	"\nsettings := {\"timeout\": \"50s\", \"custom\": {\"" key "\": sprintf(`%400d`, [1])}}"
+	struct fixture w;
+
+	begin(&w, "{}", FILES(TEAM LARGE("a")));
+	next_state(&w, 0);
+	activate(&w,
+	    FILES(TEAM LARGE("a"), "package rules.b # scope eu/production" LARGE("b"),
+		COMPANY "\nsettings := {\"timeout\": \"2s\"}"));
+	assert_settings(&w, "{\"timeout\": \"2s\"}");
+	assert_non_null(strstr(w.result.settings_error, "custom"));
+	fixture_fini(&w);
+#undef LARGE
+}
+
 TEST(settings_of_a_rule_end_with_it_and_those_of_the_entry_point_stay)
 {
 	struct fixture w;
@@ -566,7 +583,7 @@ TEST(change_of_an_exemption_is_a_risk)
 		bool is_risk;
 	} cases[] = {
 		{ "package rules.renamed" VIP "5", false },
-		{ TEAM VIP "5", false },
+		{ TEAM VIP "5", true }, /* It no longer passes a `trip` of the region. */
 		{ "package rules.a" VIP "4", true },
 		{ OTHER_TEAM VIP "5", true },
 	};

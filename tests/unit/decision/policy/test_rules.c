@@ -163,6 +163,56 @@ TEST(many_expensive_packages_of_a_team_share_their_fuel)
 	finish(&e, "");
 }
 
+/* Returns the error of a team's rule with this body, which must fail. */
+static const char *
+team_error(struct evaluation *e, const char *body, struct rego_eval eval)
+{
+	const struct policy_layer team = { .scope = scope_parse(STR("eu/shop")), .name = "" };
+	const struct rule_request request = {
+		.object = RULE_FOR_TARGETS, .kinds = ~0u, .eval = eval, .scratch = arena_new()
+	};
+	struct rule_results results = { 0 };
+	struct rule_set all = { 0 };
+
+	compile(e,
+	    arena_printf(request.scratch, "package rules.a\nat_most.x := 1 if {\n%s\n}", body),
+	    NULL);
+	all.arena = e->arena;
+	rule_set_add_layer(&all, &e->set, &team);
+	rules_evaluate(&all, &request, e->arena, &results);
+	arena_free(request.scratch);
+	assert_int_equal(results.failures.n, 1);
+	return results.failures.items[0].text;
+}
+
+TEST(empty_loop_of_a_template_uses_fuel)
+{
+	struct evaluation e;
+
+	assert_string_equal(team_error(&e,
+				"strings.render_template(`{{range 4000000000000}}{{end}}`, {})",
+				(struct rego_eval){ .limits.fuel = 10000 }),
+	    "evaluation stopped: more than 10000 steps");
+	finish(&e, "");
+}
+
+/* Each of the million lookups compares 800 KB, which would take a minute in all. */
+TEST(timer_stops_a_team_whose_steps_are_slow)
+{
+	struct rego_timer timer = { .limit_ms = 20 };
+	struct evaluation e;
+
+	assert_string_equal(team_error(&e,
+				"key := sprintf(`%800000d`, [1])\n"
+				"table := {sprintf(`%800000s`, [`1`]): 0}\n"
+				"some i in numbers.range(1, 1000)\n"
+				"some j in numbers.range(i, i + 1000)\n"
+				"table[key] == j",
+				(struct rego_eval){ .timer = &timer }),
+	    "evaluation stopped: more than 20 ms of CPU time");
+	finish(&e, "");
+}
+
 TEST(only_the_strictest_reasons_of_a_definition_stay)
 {
 	assert_results("package rules.a\nat_most[$\"n{n}\"] := n if some n in numbers.range(99, 8)",
