@@ -189,6 +189,20 @@ def test_pipeline_tests_run_under_the_outer_layers(fleet):
         assert "hidden" not in fails(shop.push(expecting(12)), "test_size failed")
 
 
+def test_pipeline_test_cannot_pose_as_another_namespace(fleet):
+    shop = Admin(fleet, "posing", "shop")
+    rule = 'package rules.a\n\nat_most["the blog"] := 7 if input.namespace == "blog"\n'
+    test = """package probe_test
+
+test_probe if {
+	tick := {"time": 1, "input": {"namespace": "blog"}}
+	regent.pipeline({"min": 1, "max": 40, "desired": 10}, [tick])[0].desired == 7
+}
+"""
+    with company_bundle(fleet, {"a.rego": rule}):
+        fails(shop.push({**floor(2), "probe_test.rego": test}), "test_probe failed")
+
+
 def test_a_region_is_told_what_it_replaces(fleet):
     region = Admin(fleet, "entry")
     scaling = {"scaling.rego": "package scaling\n\ndesired_replicas := 2\n"}

@@ -88,7 +88,8 @@ choose_policy(struct series *s, const struct policy *outer, struct str key)
 	struct layer *layers[SCOPE_LEVELS] = { NULL };
 	struct policy *policy;
 
-	if (outer != NULL && scope_contains(scope, scope_parse(key)))
+	s->has_outer_layers = outer != NULL && scope_contains(scope, scope_parse(key));
+	if (s->has_outer_layers)
 		for (int level = (int)scope_level(scope) + 1; level < SCOPE_LEVELS; level++)
 			layers[level] = outer->layers[level];
 	layers[scope_level(scope)] = &s->layer;

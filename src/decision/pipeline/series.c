@@ -144,7 +144,7 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 	const struct object *object = &d->object;
 	struct scale_input *in = &d->in;
 
-	d->input = input_with_defaults(s->arena, input,
+	d->input = series_input(s, input,
 	    OBJECT(s->arena, { "region", value_string(object->region) },
 		{ "namespace", value_string(object->namespace) },
 		{ "kind", value_string(object->kind) },

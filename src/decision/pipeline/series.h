@@ -22,6 +22,7 @@ struct series {
 	struct arena *results; /* Owns the results of ticks. */
 	struct layer layer; /* Of a Rego test; the policy of `tick` points to it. */
 	bool owns_queries; /* The test has named an entry point, whose queries must be freed. */
+	bool has_outer_layers; /* A test runs under the real bundles of outer scopes. */
 	struct tick tick;
 	enum row_object kind;
 	const char *kind_name; /* `kind` as text. */
@@ -45,6 +46,18 @@ struct series {
 	uint64_t fuel; /* Spent by the policy but not yet charged to the test. */
 	struct diag *diag;
 };
+
+/* Returns a tick's input with the defaults. Under outer layers, the region and the namespace are
+ * always those of the key, so that a test cannot ask what the outer rules do for another team. */
+static inline struct value
+series_input(const struct series *s, struct value input, struct value defaults)
+{
+	if (s->has_outer_layers && input.tag == VALUE_OBJECT) {
+		input = value_object_without(s->arena, input, value_string_c("region"));
+		input = value_object_without(s->arena, input, value_string_c("namespace"));
+	}
+	return input_with_defaults(s->arena, input, defaults);
+}
 
 /* Returns ERR_INVAL for tick `i` of the series; `problem` is appended to its position. */
 static inline enum err

@@ -196,7 +196,7 @@ build_input(struct circuit_tick *t, struct value input)
 		{ "metrics", t->by_agent ? build_metrics(t, &t->sum) : value_object_from(NULL, 0) },
 		{ "window", build_window(t, evidence->samples) }),
 	    input_circuit(&t->object, &none, 0, &s->breaker));
-	t->input = input_with_defaults(s->arena, input, defaults);
+	t->input = series_input(s, input, defaults);
 	row_input_read(t->input, &parsed);
 	row_metrics_read(parsed.metrics, &t->metrics);
 }
