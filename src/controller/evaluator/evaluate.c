@@ -741,38 +741,6 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	return e;
 }
 
-/* Explanation, on any worker */
-
-struct value
-evaluator_explain_circuit(struct windows *windows, struct state_view *view, struct value row,
-    struct arena *arena, struct rule_results *ret_rules)
-{
-	struct policy_cache *cache;
-	struct policy_active active;
-	struct policy *policy;
-	struct tick_result result;
-	struct catalog catalog;
-	struct tick tick;
-	struct row_object_ref ref;
-
-	row_object_ref_read(row, &ref);
-	if (state_catalog(view, scope_parse(ref.key), arena, &catalog, NULL) != OK)
-		return VALUE_UNDEF;
-	rollout_apply_canary(view, ref.key, row, arena, &catalog);
-	cache = policy_cache_new();
-	policy = policy_cache_get(cache, &catalog, scope_parse(ref.key), stored_blob_reader(view));
-	active = policy_as_active(policy);
-	tick = tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S, &active);
-	tick.explain = true;
-	windows_lock(windows);
-	pipeline_circuit(&tick, row, arena, &result);
-	windows_unlock(windows);
-	*ret_rules = rule_results_copy(arena, &result.rules);
-	policy_free(policy);
-	policy_cache_free(cache);
-	return result.explanation;
-}
-
 /* Window subscriptions */
 
 static void

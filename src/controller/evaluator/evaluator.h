@@ -39,9 +39,3 @@ void evaluator_stop(struct evaluator *evaluator);
 
 /* Returns the cache of tick results, for use on the event loop thread. */
 struct status_cache *evaluator_status_cache(const struct evaluator *evaluator);
-
-/* Evaluates the circuit in `row` against the local windows, without side
- * effects. Returns the explanation in `arena`, or undefined. With an explanation, it also
- * copies the results of the rules there. Call on a worker of any member. */
-struct value evaluator_explain_circuit(struct windows *windows, struct state_view *view,
-    struct value row, struct arena *arena, struct rule_results *ret_rules);

@@ -349,7 +349,23 @@ last_allowance(struct value row)
 	return status.allowance;
 }
 
-/* Prepares a scaling tick in `arena`. The caller frees `*ret_policy`, which
+/* Gives a target's tick its query results, its group's limit and the circuits. */
+static enum err
+add_target_inputs(const struct explain *explain, struct state_view *view, struct arena *arena,
+    struct tick *tick, struct diag *diag)
+{
+	struct value circuits;
+	enum err e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits, diag);
+
+	tick->period_ns = (int64_t)get_handlers(explain->request)->rt->config->scale_ms * NS_PER_MS;
+	tick->queried = explain->queried;
+	tick->allowance = last_allowance(explain->object);
+	if (e == OK)
+		pipeline_tick_circuits(tick, arena, circuits);
+	return e;
+}
+
+/* Prepares a tick for the object in `arena`. The caller frees `*ret_policy`, which
  * stays NULL if no bundle is active. */
 static enum err
 now_tick(struct explain *explain, struct policy **ret_policy, struct arena *arena,
@@ -359,20 +375,15 @@ now_tick(struct explain *explain, struct policy **ret_policy, struct arena *aren
 	struct blob_set blobs = { .arena = arena };
 	struct state_view *view;
 	struct catalog catalog;
-	struct value circuits;
 	enum err e = replica_open_view(explain->request->replica, &view, diag);
 
 	if (e != OK)
 		return e;
 	*tick = tick_init(windows_store(get_handlers(explain->request)->windows),
-	    latest_tick_ns(explain->ref.tick),
-	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms * NS_PER_MS, NULL);
+	    latest_tick_ns(explain->ref.tick), NS_PER_S, NULL);
 	tick->explain = true;
-	tick->queried = explain->queried;
-	tick->allowance = last_allowance(explain->object);
-	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits, diag);
-	if (e == OK)
-		pipeline_tick_circuits(tick, arena, circuits);
+	if (explain->kind == ROW_TARGET)
+		e = add_target_inputs(explain, view, arena, tick, diag);
 	if (e == OK)
 		e = state_catalog(view, scope, arena, &catalog, diag);
 	if (e == OK) {
@@ -499,26 +510,33 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 static void
 explain_circuit_now(struct explain *explain)
 {
-	struct arena *arena = explain->request->arena;
-	struct rule_results rules = { 0 };
-	struct state_view *view;
+	struct windows *windows = get_handlers(explain->request)->windows;
+	struct arena *arena = arena_new();
+	struct policy *policy = NULL;
+	struct tick_result result = { .explanation = VALUE_UNDEF };
 	struct diag diag = { 0 };
+	struct tick tick;
 
-	if (replica_open_view(explain->request->replica, &view, &diag) != OK)
-		return;
-	explain->now = evaluator_explain_circuit(get_handlers(explain->request)->windows, view,
-	    explain->object, arena, &rules);
-	state_view_close(view);
-	if (value_defined(explain->now))
-		explain->now = value_merge(arena, explain->now,
-		    OBJECT(arena,
-			{ "rule_results",
-			    explain_rule_results(arena, viewer_of(explain), &rules, true) }));
+	if (now_tick(explain, &policy, arena, &tick, &diag) == OK) {
+		windows_lock_for_request(windows);
+		pipeline_circuit(&tick, explain->object, arena, &result);
+		windows_unlock_for_request(windows);
+	}
+	if (value_defined(result.explanation))
+		explain->now = value_copy(explain->request->arena,
+		    value_merge(arena, result.explanation,
+			OBJECT(arena,
+			    { "rule_results",
+				explain_rule_results(arena, viewer_of(explain), &result.rules,
+				    true) })));
+	policy_free(policy);
+	arena_free(arena);
 }
 
 static void
 explain_target_now(struct explain *explain)
 {
+	struct windows *windows = get_handlers(explain->request)->windows;
 	struct arena *arena = arena_new();
 	struct policy *policy = NULL;
 	struct tick tick;
@@ -531,11 +549,10 @@ explain_target_now(struct explain *explain)
 	if (e == OK && !explain->has_queried)
 		e = err_set(&diag, ERR_BUSY, "waiting for the leader's first Prometheus results");
 	if (e == OK) {
-		windows_lock(get_handlers(explain->request)->windows);
-		observed = windows_get_observed(get_handlers(explain->request)->windows,
-		    explain->ref.key);
+		windows_lock_for_request(windows);
+		observed = windows_get_observed(windows, explain->ref.key);
 		pipeline_target(&tick, explain->object, &observed, arena, &result);
-		windows_unlock(get_handlers(explain->request)->windows);
+		windows_unlock_for_request(windows);
 		if (result.failure == TICK_OK)
 			explain->own_policy = !is_default_need(&result);
 		explain->now = value_copy(explain->request->arena,

@@ -3,6 +3,7 @@
 #include "controller/windows/windows.h"
 
 #include <pthread.h>
+#include <time.h>
 
 #include "controller/windows/block_store.h"
 
@@ -14,6 +15,10 @@ struct windows {
 	struct window_counters counts; /* as of the last poll */
 	windows_wake_fn *on_wake; /* may be NULL */
 	void *on_wake_arg;
+
+	pthread_mutex_t request_mutex; /* held by one request at a time; protects the next two */
+	int64_t request_begin_ns; /* the thread's CPU time when it took the mutex below */
+	int64_t next_request_ns; /* monotonic */
 
 	pthread_mutex_t mutex; /* protects the fields below */
 	struct window_store *store;
@@ -29,6 +34,7 @@ windows_new(const struct runtime *rt, struct replica *replica)
 
 	windows->rt = rt;
 	MUST(pthread_mutex_init(&windows->mutex, NULL) == 0);
+	MUST(pthread_mutex_init(&windows->request_mutex, NULL) == 0);
 	windows->store = window_store_new();
 	windows->graph = call_graph_build(call_graph_builder_new(), NULL);
 	windows->blocks = block_store_open(rt, replica, windows, &windows->counts);
@@ -45,6 +51,7 @@ windows_free(struct windows *windows)
 	mem_free(windows->blocks);
 	window_store_free(windows->store);
 	MUST(pthread_mutex_destroy(&windows->mutex) == 0);
+	MUST(pthread_mutex_destroy(&windows->request_mutex) == 0);
 	mem_free(windows);
 }
 
@@ -70,6 +77,26 @@ void
 windows_unlock(struct windows *windows)
 {
 	pthread_mutex_unlock(&windows->mutex);
+}
+
+void
+windows_lock_for_request(struct windows *windows)
+{
+	pthread_mutex_lock(&windows->request_mutex);
+	for (int64_t ns; (ns = windows->next_request_ns - clock_mono_ns()) > 0;)
+		nanosleep(&(struct timespec){ ns / NS_PER_S, ns % NS_PER_S }, NULL);
+	windows_lock(windows);
+	windows->request_begin_ns = clock_thread_ns();
+}
+
+void
+windows_unlock_for_request(struct windows *windows)
+{
+	const int64_t held_ns = clock_thread_ns() - windows->request_begin_ns;
+
+	windows_unlock(windows);
+	windows->next_request_ns = clock_mono_ns() + held_ns;
+	pthread_mutex_unlock(&windows->request_mutex);
 }
 
 struct window_store *

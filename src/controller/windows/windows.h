@@ -32,6 +32,13 @@ void windows_flush(struct windows *windows);
 /* Takes the mutex. For worker threads. */
 void windows_lock(struct windows *windows);
 
+/* Takes the mutex to evaluate a policy for a user. It first waits for as long as the previous such
+ * request has held it, so that ticks and reports keep half of the time under any flood. */
+void windows_lock_for_request(struct windows *windows);
+
+/* Releases what windows_lock_for_request() has taken. */
+void windows_unlock_for_request(struct windows *windows);
+
 /* Takes the mutex and returns true if it is free. */
 bool windows_trylock(struct windows *windows);
 
