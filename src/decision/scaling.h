@@ -209,8 +209,8 @@ struct watched_metrics { /* The metrics that matching rules have read, as hashes
 	unsigned n;
 };
 
-struct
-    overruled_ceiling { /* The ceiling of an inner layer or a schedule, which a rule can overrule. */
+/* The ceiling of an inner layer or a schedule, which a rule can overrule. */
+struct overruled_ceiling {
 	/* The level that a rule needs to overrule all such ceilings which the last decision has
 	 * exceeded. It is 0, that of a namespace, if the decision has exceeded none. */
 	enum scope_level level;

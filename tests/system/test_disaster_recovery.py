@@ -425,9 +425,9 @@ def test_agents_reload_after_the_only_disk_is_put_back(make_fleet, tmp_path):
     fleet = make_fleet(1)
     c = fleet.any()
     write(str(tmp_path), "policy.rego", "package circuit_breaker\n\nopen := false\n")
-    c.regent_json("bundle", "push", str(tmp_path), "--region", "*")
     agents = {region: fleet.agent(region, region) for region in ("ahead", "differs", "intact")}
     for region in agents:
+        c.regent_json("bundle", "push", str(tmp_path), "--region", region, "--create-region")
         put(region, "n", 1)
         wait_document(region, 1)
     c.stop()

@@ -369,3 +369,16 @@ def test_fifty_rule_files_stay_within_the_steps_of_a_dry_run(region):
     files = {f"{name}{i}": rules for name, rules in INTENTS.items() for i in range(4)}
     ok(region.push(**files))
     ok(region.document("freeze", True))
+
+
+def test_rules_of_a_team_are_logged_without_an_outer_bundle(region, decision_log):
+    circuit = f"{region.name}/shop/circuit/pay"
+    ok(region.run("circuit", "put", circuit, "-", stdin={"service": "pay"}))
+    rules = FLOOR % 13 + '\n\nsettings := {"timeout": "7s"}'
+    ok(region.push("--namespace", "shop", own=rules))
+
+    def logged_keys():
+        lines = decision_log.read_text().splitlines() if decision_log.exists() else []
+        return {json.loads(line)["result"]["key"] for line in lines if line.endswith("}")}
+
+    wait_until(lambda: {region.key, circuit} <= logged_keys(), 60, logged_keys)

@@ -384,7 +384,8 @@ rollout_has_failed(struct demo *demo, struct diag *cause)
 	if (view.state == ROLLOUT_STATE_FAILED) {
 		print_event(demo, "rollout", "%s", buf_cstr(&step));
 		print_event(demo, "rollout",
-		    "the policy is stopped before it decides anything, and checkout has %u replicas",
+		    "the policy is stopped before it decides anything, and checkout has "
+		    "%u replicas",
 		    demo->stats.replicas);
 	} else {
 		if (clock_mono_ns() >= demo->progress_due_ns) {

@@ -262,12 +262,15 @@ number_read(const char *text, struct value *ret)
 	return end != text && *end == '\0' && n >= 0;
 }
 
-/* Adds the arguments `region` and `namespace` for a scope such as "eu/shop". */
+/* Adds the arguments `region` and `namespace` for a scope such as "eu/shop". Further segments stay
+ * in the namespace, so that the request fails. */
 static struct value
 with_scope(struct arena *arena, struct value args, struct str text)
 {
-	struct scope scope = scope_copy(arena, scope_parse(text));
+	struct scope scope = scope_parse(str_copy(arena, text));
 
+	if (scope.namespace.len != 0)
+		scope.namespace.len = text.len - scope.region.len - 1;
 	return value_merge(arena, args,
 	    OBJECT(arena, { "region", value_string(scope.region) },
 		{ "namespace", wire_text(scope.namespace) }));

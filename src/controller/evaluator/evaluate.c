@@ -50,6 +50,8 @@ package_path(const struct tick_job *job, const struct tick_outcome *outcome)
 
 	if (layer != NULL && layer->error == NULL)
 		name = job->kind == TICK_CIRCUITS ? layer->circuit : layer->scaling;
+	else if (layer == NULL && outcome->active.policy != NULL) /* a circuit with only rules */
+		name = policy_layer(policy_default(), LEVEL_REGION)->circuit;
 	if (strncmp(name, "data.", 5) != 0 || job->evaluator->logger.log == NULL)
 		return STR("");
 	path = arena_strdup(job->arena, name + 5);

@@ -66,11 +66,10 @@ release(void *data)
 	arena_free(served->arena);
 }
 
+/* A region may have no layer at all. Its decisions are then logged without mask rules. */
 static enum err
-check_layers(const struct policy *policy, const char *region, struct diag *diag)
+check_layers(const struct policy *policy, struct diag *diag)
 {
-	if (policy == NULL)
-		return err_set(diag, ERR_NOTFOUND, "region %s has no active bundle", region);
 	for (int level = LEVEL_REGION; level <= LEVEL_GLOBAL; level++) {
 		const struct policy_layer *layer = policy_layer(policy, (enum scope_level)level);
 
@@ -93,9 +92,11 @@ region_load(struct opa_api *api, struct region *region, struct state_view *view,
 	served->arena = arena;
 	served->policy = policy_cache_get(api->policies, catalog,
 	    REGION_SCOPE(str_from_c(region->name)), stored_blob_reader(view));
-	e = check_layers(served->policy, region->name, diag);
+	e = check_layers(served->policy, diag);
 	if (e == OK) {
 		parts = policy_opa_parts(arena, served->policy, region->name);
+		parts.awaiting_bundle =
+		    false; /* Unlike an agent, a member knows that there is none. */
 		parts.release = release;
 		parts.owner = served;
 		MUST(opa_load(region->opa, &parts, &errors) == OK);

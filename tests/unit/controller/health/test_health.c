@@ -649,7 +649,8 @@ TEST(lasting_hold_for_the_metric_of_a_rule_is_reported)
 
 TEST(failed_package_is_reported_with_its_line)
 {
-	struct rule_failure failure = { { "rules.a", "a.rego", 7, LEVEL_GLOBAL, "*" }, ERR_EVAL, "conflict" };
+	struct rule_failure failure = { { "rules.a", "a.rego", 7, LEVEL_GLOBAL, "*" }, ERR_EVAL,
+		"conflict" };
 
 	for (int i = 0; i < 5; i++)
 		avec_push(m.f->arena, &target.rules.failures, failure);
