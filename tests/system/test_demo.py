@@ -57,6 +57,8 @@ class Demo:
             self.output += line
             if match := re.search(pattern, line):
                 return match
+            if "Ctrl-C" in line:  # The demo now waits for ever.
+                break
         raise AssertionError(f"no line matches {pattern}:\n{self.output}")
 
     def processes(self):
@@ -113,7 +115,7 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         "payments +is repaired",
         r"circuit \S+ -> closed",
         "has 9 replicas for the sale",
-        "is rolled back",
+        "each roll their own rule back",
         "FAILED",
         "is stopped before it decides anything",
         "is the new leader",
