@@ -140,7 +140,7 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
             return e.code
 
     pause = b'{"key": "demo/shop/deployment/checkout", "for": "1s", "note": "a test"}'
-    for call in ("bundles/demo/2",), ("actions/target/override", pause):
+    for call in ("bundles/demo/1",), ("actions/target/override", pause):
         assert call_api(*call) == 403
         wait_until(lambda: call_api(*call, Authorization=f"Bearer {token}") == 200, 60, call[0])
 
