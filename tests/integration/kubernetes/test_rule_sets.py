@@ -256,6 +256,7 @@ def test_rule_sets_may_depend_on_each_other(team):
 
 def test_held_change_is_approved_with_kubectl(k8s, team):
     team.add_target(10)
+    k8s.wait(team.target, desiredReplicas=10)  # Until then, it has no size that could collapse.
     team.apply("a", {"a.rego": 'package rules.cap\n\nat_most["cap"] := 1\n'})
     team.follow_remedy(team.wait("a", "Held", text="-> 1 replicas"))
     team.wait("a")
