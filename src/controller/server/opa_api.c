@@ -95,8 +95,8 @@ region_load(struct opa_api *api, struct region *region, struct state_view *view,
 	e = check_layers(served->policy, diag);
 	if (e == OK) {
 		parts = policy_opa_parts(arena, served->policy, region->name);
-		parts.awaiting_bundle =
-		    false; /* Unlike an agent, a member knows that there is none. */
+		/* Unlike an agent, a member knows for certain that a region has no bundle. */
+		parts.awaiting_bundle = false;
 		parts.release = release;
 		parts.owner = served;
 		MUST(opa_load(region->opa, &parts, &errors) == OK);
