@@ -57,7 +57,7 @@ class Demo:
             self.output += line
             if match := re.search(pattern, line):
                 return match
-            if "Ctrl-C" in line:  # The demo now waits for ever.
+            if "Ctrl-C" in line:  # The demo now waits until it gets a signal.
                 break
         raise AssertionError(f"no line matches {pattern}:\n{self.output}")
 

@@ -59,8 +59,8 @@ struct resource {
 	char *namespace, *name, *uid; /* The namespace of a PolicyBundle is "". */
 	uint64_t generation;
 	int64_t created_ns;
-	char
-	    *key; /* The region for a PolicyBundle. NULL for a RuleSet, or if none can be formed. */
+	/* The region for a PolicyBundle. NULL for a RuleSet, or if none can be formed. */
+	char *key;
 	char *spec, *status; /* JSON or NULL. The spec of a target or circuit is converted. */
 	char approval[APPROVAL_DIGITS + 1]; /* The value of APPROVE_ANNOTATION, or "". */
 	bool passive; /* The spec forbids scaling. */

@@ -41,8 +41,8 @@ struct bundle_cache {
 	struct net_pool *pool; /* One thread that reads, verifies and compiles. */
 	struct policy_cache *policies;
 	struct policy_files files;
-	struct map
-	    layers; /* By name. Those of "*" and of the region always exist, and come first. */
+	/* By name. Those of "*" and of the region always exist, and come first. */
+	struct map layers;
 	struct cached_layer *global, *regional;
 	struct compiled_bundle *region; /* NULL unless one of those two is loaded. */
 	/* What the last refresh has seen. */

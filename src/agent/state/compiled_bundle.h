@@ -29,8 +29,8 @@ struct prepared_query { /* All zeros is a query whose result is undefined. */
 struct compiled_bundle {
 	atomic_uint refs;
 	struct policy *policy; /* With all layers of the scope. */
-	struct compiled_bundle
-	    *region; /* For a namespace: it has the queries, unless it is NULL. */
+	/* For a namespace: it has the queries, unless it is NULL. */
+	struct compiled_bundle *region;
 	/* The remaining members are set only for a region. */
 	struct arena *arena;
 	struct opa_parts opa_parts; /* The view that the OPA REST API serves. */

@@ -114,8 +114,8 @@ struct search {
 	int64_t deadline_ns; /* of this thread's CPU time */
 	struct document_readers readers;
 	bool has_reader; /* A bundle that can see the document names it. */
-	struct scope
-	    outer; /* The outermost scope that names it; the region is empty if none does. */
+	/* The outermost scope that names it; the region is empty if none does. */
+	struct scope outer;
 	VEC(struct scope) excluded; /* The namespaces that name it, although it is not shared. */
 };
 
