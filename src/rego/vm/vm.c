@@ -128,7 +128,7 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 		return fail_cancelled(vm);
 	if (arena_over(vm->arena))
 		return fail_memory(vm);
-	/* The current slice may hold all the steps of a small limit. It keeps one, for its check. */
+	/* The slice may hold all the steps of a small limit. It keeps one, for its check. */
 	if (vm->fuel < n && n - vm->fuel < vm->slice) {
 		vm->slice -= (uint32_t)(n - vm->fuel);
 		n = vm->fuel;

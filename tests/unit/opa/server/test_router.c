@@ -272,7 +272,7 @@ TEST(diagnostic_parameters_do_not_change_a_result)
 {
 	static const char *const params[] = { "", "explain=fails", "explain=full",
 		"explain=notes&pretty", "instrument", "rule_labels" };
-	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1, .limits.fuel = 10000 });
+	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1, .limits.fuel = 9000 });
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 
