@@ -180,7 +180,7 @@ merge_levels(struct arena *arena, const struct value by_level[SCOPE_LEVELS])
 	return reconcile_backoff(arena, all, by_level);
 }
 
-/* Returns the valid settings of the outer layers, without as few inner ones as possible, or
+/* Drops the innermost layers until the settings of the others are valid, and returns those, or
  * undefined. An inner scope could otherwise escape them by making the whole invalid. */
 static struct value
 merge_outer_levels(const struct object *object, struct value by_level[SCOPE_LEVELS])

@@ -19,7 +19,7 @@ enum {
 	VM_RETURN = 1 << 20, /* Greater than any break. */
 
 	VM_SLICE = 1024, /* Steps between checks of the limits. */
-	/* The same with a timer. The slowest step compares 256 MiB, in about 30 ms. */
+	/* The same with a timer. It is small, because one step can compare 256 MiB. */
 	VM_TIMED_SLICE = 16,
 	VM_C_STACK_MAX = 3 << 20, /* Bytes of C stack below vm_run(). */
 	VM_STACK_FIRST = 256, /* Locals that need no allocation. */

@@ -68,7 +68,7 @@ fail_cancelled(struct vm *vm)
 }
 
 /* Reading the thread's CPU time is a system call. The monotonic clock is cheap and never slower, so
- * it says when that is needed. Most evaluations end within the first millisecond, which is free. */
+ * it decides when to make that call. The first millisecond is not counted, and needs none. */
 static bool
 check_timer(struct vm *vm)
 {
