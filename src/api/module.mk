@@ -39,6 +39,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/dropped_decision.def \
 	src/api/row/all_kinds.def \
 	src/api/row/allowance.def \
+	src/api/row/claim.def \
+	src/api/row/membership.def \
 	src/api/row/failure.def \
 	src/api/row/forecast_checkpoint.def \
 	src/api/row/change_feed_entry.def \

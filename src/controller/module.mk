@@ -28,6 +28,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/server.c \
 	src/controller/agents/server.h \
 	src/controller/agents/server_internal.h \
+	src/controller/bundles/budget_conflicts.c \
+	src/controller/bundles/budget_conflicts.h \
 	src/controller/bundles/document_readers.c \
 	src/controller/bundles/document_readers.h \
 	src/controller/bundles/documents.c \
@@ -88,6 +90,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/dashboard/sse.c \
 	src/controller/dashboard/stored_series.c \
 	src/controller/dashboard/timeseries.c \
+	src/controller/evaluator/budget_ledger.c \
+	src/controller/evaluator/budget_ledger.h \
 	src/controller/evaluator/chart_series.c \
 	src/controller/evaluator/chart_series.h \
 	src/controller/evaluator/checkpoint.c \

@@ -111,8 +111,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/guards/surge_pause.h \
 	src/decision/guards/timing_guards.c \
 	src/decision/limits/bounds.c \
-	src/decision/limits/group_budget.c \
-	src/decision/limits/group_budget.h \
+	src/decision/limits/budget_division.c \
+	src/decision/limits/budget_division.h \
+	src/decision/limits/budget_limit.c \
 	src/decision/limits/limit.def \
 	src/decision/limits/limits.c \
 	src/decision/limits/limits.h \
@@ -135,9 +136,13 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/series.c \
 	src/decision/pipeline/series.h \
 	src/decision/pipeline/series_circuit.c \
+	src/decision/policy/budget_claim.c \
+	src/decision/policy/budget_claim.h \
+	src/decision/policy/budget_terms.c \
 	src/decision/policy/call_settings_check.c \
 	src/decision/policy/check.c \
 	src/decision/policy/check.h \
+	src/decision/policy/check_budget.c \
 	src/decision/policy/check_calls.c \
 	src/decision/policy/check_domain.c \
 	src/decision/policy/check_index.c \

@@ -59,7 +59,7 @@ enum scale_limit_source {
 const char *scale_limit_name(enum scale_limit_source source);
 
 struct scale_rule { /* A limit that comes from the rules of a policy. */
-	enum scale_limit_source source; /* From SCALE_LIMIT_FAILED_RULE to SCALE_LIMIT_AT_MOST. */
+	enum scale_limit_source source; /* One of those that rules cause. */
 	uint32_t replicas; /* Of a floor or a ceiling. A hold keeps the current decision. */
 	bool lacks_metric; /* This ceiling must not remove any replica. */
 	const char *reason;
@@ -131,9 +131,7 @@ struct scale_input {
 	struct scale_rule rules[SCALE_RULES_MAX]; /* A later one overrules an earlier one. */
 	size_t n_rules;
 	double rate_activation; /* Requests per second that need no replica. */
-	/* Describes the group that limits the count to `allowance`, or NULL. */
-	const char *group;
-	uint32_t allowance;
+	struct scale_rule budget; /* The ceiling from its budgets, unless the reason is NULL. */
 	struct decision_evidence evidence;
 	struct scale_capacity capacity;
 	struct scale_proposal proposal;
@@ -309,6 +307,7 @@ struct scale_step { /* What a guard or a limit has made of the count. */
 struct scale_decision {
 	uint32_t desired;
 	uint32_t raw; /* The policy's proposal, or `desired` if there was none. */
+	uint32_t without_budgets; /* The count if no budget limited it. */
 	bool stuck;
 	/* Comparison with another autoscaler, in observe mode. */
 	bool compared, agrees;

@@ -47,6 +47,10 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value input; /* The policy's input. */
 	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
 	struct rule_results rules;
+	/* One more than the outermost level with a rule that has failed or lost a metric, or 0. */
+	int n_doubtful_levels;
+	struct budget_claim claim;
+	uint32_t stopping; /* As in the last valid pipeline_observed. */
 	struct target_need need;
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */

@@ -34,7 +34,8 @@ static void
 set_limit(struct resource *r, const struct wire_target_health *health)
 {
 	static const char *const guards[][3] = {
-		{ "group", "GroupBudget", "the target has used its share of its group's maximum" },
+		{ "budget", "BudgetExhausted",
+		    "a budget has no room for more replicas of the target" },
 		{ "scale_out_check", "NoHelp", "the last scale-out has not helped so far" },
 		{ "freeze", "CircuitOpen", "an open circuit blocks scale-in" },
 	};

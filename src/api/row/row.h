@@ -55,6 +55,10 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	X(SIZE_OUTDATED, "outdated") /* a backup, or an override that has ended */ \
 	X(SIZE_UNKNOWN, "unknown") /* nothing: the count is a placeholder */ \
 	X(SIZE_HELD, "held") /* nothing yet, because a new target's max is far below its size */
+#define ROW_TERMS(X) /* where the terms of a budget's member come from */ \
+	X(TERMS_CURRENT, "current") /* the rule, with all of its metrics */ \
+	X(TERMS_KEPT, "kept") /* an earlier tick, because the rule fails or has lost a metric */ \
+	X(TERMS_PARTIAL, "partial") /* the rule, without a metric that it has never had */
 /* clang-format off */
 #define ROW_ROLES(X) /* RBAC roles; each includes the earlier ones */ \
 	X(VIEWER, "viewer") X(OPERATOR, "operator") X(AUTHOR, "author") \
@@ -76,7 +80,7 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
 	W(enforcement, ROW_ENFORCEMENTS) W(override_kind, ROW_OVERRIDE_KINDS) \
 	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES) W(size, ROW_SIZES) \
-	W(verdict, ROW_VERDICTS) W(strategy, ROW_STRATEGIES)
+	W(verdict, ROW_VERDICTS) W(strategy, ROW_STRATEGIES) W(terms, ROW_TERMS)
 /* clang-format on */
 
 #define ROW_IDENT(ident, text) ROW_##ident,
@@ -119,8 +123,9 @@ bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 	K(manager, "custom resource that owns an object") \
 	K(override, "operator override") \
 	K(actuator, "selector of the agent that scales a target") \
-	K(group, "membership of a target in a group") \
-	K(allowance, "limit that a group puts on a target") \
+	K(membership, "membership of a target in a budget") \
+	K(claim, "claim of a target on its budgets") \
+	K(allowance, "limit that budgets put on a target") \
 	K(lease, "actuation lease of a target") \
 	K(last_actuation, "latest scaling action") \
 	K(incident, "period in which a circuit is not closed") \

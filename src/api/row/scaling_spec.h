@@ -12,7 +12,6 @@ enum {
 	SPEC_ENTRIES_MAX = SPEC_METRICS_MAX + SPEC_SOURCES_MAX + SPEC_GAUGES_MAX,
 	SPEC_REPLICAS_MAX = 100000,
 	SPEC_CONCURRENCY_MAX = 1000000, /* Calls that one replica serves at once. */
-	SPEC_WEIGHT_MAX = 1000000, /* Units of a group per replica. */
 };
 /* The default and the range of `slo.budget`. */
 #define SPEC_BUDGET_DEFAULT 0.01

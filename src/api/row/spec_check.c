@@ -211,11 +211,6 @@ check_target(struct value v, struct diag *diag)
 	if (s.replicas != UINT64_MAX && (s.replicas < s.min || s.replicas > s.max))
 		return err_set(diag, ERR_INVAL, "replicas: %u is not between min (%u) and max (%u)",
 		    (unsigned)s.replicas, (unsigned)s.min, (unsigned)s.max);
-	/* A group never reduces a target below its minimum, so that must fit. */
-	if (s.group.known && s.min * s.group.weight > s.group.max)
-		return err_set(diag, ERR_INVAL,
-		    "group: min (%u) times weight (%u) is above the group's max (%u)",
-		    (unsigned)s.min, (unsigned)s.group.weight, (unsigned)s.group.max);
 	arena = arena_new();
 	e = check_metrics(arena, &s, diag);
 	arena_free(arena);
@@ -276,7 +271,6 @@ static const struct spec_field paused_fields[] = TABLE(SPEC_PAUSED_FIELDS);
 static const struct spec_field dialect_fields[] = TABLE(SPEC_DIALECT_FIELDS);
 static const struct spec_field slo_fields[] = TABLE(SPEC_SLO_FIELDS);
 static const struct spec_field actuator_fields[] = TABLE(SPEC_ACTUATOR_FIELDS);
-static const struct spec_field group_fields[] = TABLE(SPEC_GROUP_FIELDS);
 static const struct spec_field target_fields[] = TABLE(SPEC_TARGET_FIELDS);
 static const struct spec_field circuit_fields[] = {
 	SPEC_CIRCUIT_FIELDS(DESCRIBE)

@@ -68,8 +68,6 @@
 	FIELD(service, STR, "service whose metrics drive scaling", IS_STRING) \
 	FIELD(actuator, PART(actuator), "agent that scales the target", IS_MAP(actuator_fields), \
 	    .check = check_actuator) \
-	FIELD(group, PART(group), "budget shared with other targets of the namespace", \
-	    IS_MAP(group_fields)) \
 	FIELD(hook_timeout, ANY, "timeout of the scale hook (default: 30s)", \
 	    IS_DURATION(NS_PER_MS, 100, 600000)) \
 	FIELD(depends_on, ANY, "keys of the targets and circuits that the target calls", \
@@ -127,15 +125,6 @@
 	    IS_LABELS(1, 16)) \
 	FIELD(plugin, STR, "plugin of the agent that scales `resource`", IS(NAME)) \
 	FIELD(resource, STR, "what the plugin scales, such as asg/web", IS_TEXT(NAME_TEXT_BYTES))
-
-#define SPEC_GROUP_FIELDS(FIELD) \
-	FIELD(name, STR, "name of the group within the target's namespace", IS(NAME), REQUIRED) \
-	FIELD(max, COUNT(0), "maximum of the group, in units of weight", IS_INT(1, INT32_MAX), \
-	    REQUIRED) \
-	FIELD(weight, COUNT(1), "units that one replica uses (default: 1)", \
-	    IS_INT(1, SPEC_WEIGHT_MAX)) \
-	FIELD(priority, NUMBER(0), "a higher priority takes capacity from a lower one", \
-	    IS_INT(INT32_MIN, INT32_MAX))
 
 /* An entry of `metrics`. FROM() and TOTALS are sets of sources (metric_sources.def). */
 #define SPEC_METRIC_FIELDS(FIELD) \

@@ -373,6 +373,10 @@ add_rule_kinds(struct buf *out)
 		if (k->type == RULE_TYPE_NUMBERS)
 			buf_printf(out, "* `%s[REASON] := N` (%s; %g to %g): ", k->name,
 			    objects[k->objects], k->least, k->most);
+		else if (k->type == RULE_TYPE_BUDGETS)
+			buf_printf(out,
+			    "* `%s[REASON] := {\"max\": N, \"weight\": N, \"priority\": N}` (%s): ",
+			    k->name, objects[k->objects]);
 		else if (k->type == RULE_TYPE_SETTINGS)
 			buf_printf(out, "* `%s := {...}` (%s): ", k->name, objects[k->objects]);
 		else

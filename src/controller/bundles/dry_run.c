@@ -53,6 +53,7 @@ struct dry_run_ctx {
 	struct map regions; /* the names of those that have variants of their own */
 	VEC(struct value) rows[2]; /* of the objects to try, by enum row_object */
 	struct value circuits; /* the rows of all circuits that can affect a target */
+	struct budget_peers peers; /* of the target of a size_change */
 	bool is_unchanged; /* as in struct dry_run_object */
 	bool needs_sandbox;
 	bool has_rules; /* The scope's bundle has rules, even if the change cannot affect them. */
@@ -212,8 +213,6 @@ static struct value
 evaluate_size(struct dry_run_ctx *ctx, struct tick *tick)
 {
 	const struct dry_run_options *options = ctx->options;
-	const struct pipeline_observed observed = windows_get_observed(options->service->windows,
-	    options->size->key);
 
 	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(options->scope); level--) {
 		const struct scope scope = scope_outer(options->scope, (enum scope_level)level);
@@ -224,8 +223,8 @@ evaluate_size(struct dry_run_ctx *ctx, struct tick *tick)
 			continue;
 		dry_run_policies_get(&ctx->policies, scope, NULL, versions);
 		tick->active = versions[BEFORE];
-		conflict = rule_conflict_find(options->size, scope_level(scope), tick, &observed,
-		    ctx->arena);
+		conflict = rule_conflict_find(options->size, scope_level(scope), tick,
+		    options->service->windows, &ctx->peers, ctx->arena);
 		if (conflict != NULL)
 			return OBJECT(ctx->arena, { "conflict_level", value_int(level) },
 			    { "findings",
@@ -375,9 +374,13 @@ may_affect_layer(const struct dry_run_ctx *ctx, struct scope scope, const struct
 {
 	const struct dry_run_options *options = ctx->options;
 
+	if (options->size != NULL && scope_level(scope) == LEVEL_NAMESPACE)
+		return may_have_rules(bundle, RULE_BIT(RULE_BUDGET));
 	if (options->size != NULL)
 		return may_have_rules(bundle,
-		    value_defined(options->size->spec) ? RULE_LIMITS : RULE_BIT(RULE_AT_MOST));
+		    value_defined(options->size->spec) ?
+			RULE_LIMITS :
+			RULE_BIT(RULE_AT_MOST) | RULE_BIT(RULE_BUDGET));
 	if (options->document != NULL)
 		return document_use_in(bundle, options->document->path) != DOCUMENT_UNREAD &&
 		    changes_documents_of(ctx, scope);
@@ -581,6 +584,29 @@ read_circuits(struct dry_run_ctx *ctx, struct state_view *view, struct scope own
 	return table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &ctx->circuits, diag);
 }
 
+/* Reads the other members of the budgets that the target of a size_change may be in. */
+static enum err
+read_budget_peers(struct dry_run_ctx *ctx, struct state_view *view, struct scope own,
+    struct diag *diag)
+{
+	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(ctx->options->scope); level--) {
+		const struct catalog_bundle *stored =
+		    catalog_find_bundle(&ctx->policies.catalogs[BEFORE],
+			scope_outer(own, (enum scope_level)level));
+		const struct bundle *bundle = NULL;
+		enum err e = stored == NULL ? OK :
+					      load_bundle(ctx, view, stored->sha256, &bundle, diag);
+
+		if (e != OK)
+			return e;
+		if (may_have_rules(bundle, RULE_BIT(RULE_BUDGET)))
+			return budget_peers_read(view,
+			    level == LEVEL_NAMESPACE ? own : REGION_SCOPE(own.region),
+			    ctx->options->size->key, ctx->arena, &ctx->peers, diag);
+	}
+	return OK;
+}
+
 static enum err
 load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 {
@@ -603,6 +629,8 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 		e = read_objects_of_readers(ctx, view, diag);
 	if (e == OK && ctx->needs_sandbox)
 		e = read_circuits(ctx, view, scope, diag);
+	if (e == OK && ctx->needs_sandbox && options->size != NULL)
+		e = read_budget_peers(ctx, view, scope, diag);
 	state_view_close(view);
 	return e;
 }

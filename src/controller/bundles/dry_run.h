@@ -28,8 +28,8 @@ struct dry_run_options {
 	const struct spec_change *spec;
 	struct str content; /* The archive of the bundle, or the JSON text of the document. */
 	const struct document_readers *readers; /* of the document */
-	/* Instead of a comparison, this fails if it contradicts an active rule of `scope`, which is
-	 * then a region or "*", or of an outer scope. */
+	/* Instead of a comparison, this fails if it contradicts an active rule of `scope`, or of
+	 * an outer scope. */
 	const struct size_change *size;
 	struct value peaks; /* from the document's previous dry run, or undefined */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */

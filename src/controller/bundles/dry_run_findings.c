@@ -12,6 +12,7 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/rpc/rbac.h"
 #include "daemon/sandbox.h"
+#include "decision/limits/budget_division.h"
 #include "decision/rollout/difference.h"
 #include "decision/rollout/outage_risk.h"
 #include "decision/rollout/stress.h"
@@ -45,6 +46,11 @@ enum {
 	FIELD(time, I64, REQUIRED, "when it began")
 WIRE_STRUCT(peak, PEAK)
 
+struct budget_cut { /* What a change takes from a target through its budgets. */
+	bool known;
+	uint32_t before, after;
+};
+
 struct finding {
 	const struct dry_run_object *object;
 	struct row_object_ref ref;
@@ -57,6 +63,9 @@ struct finding {
 	const char *inner_effect; /* what only its team's rules make of the change, or NULL */
 	bool is_stressed, has_tried_inner;
 	bool hit_limit; /* An evaluation has run out of steps or memory. */
+	struct budget_claim claims[SIDES];
+	uint32_t size; /* of a target, before the change */
+	struct budget_cut cut;
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };
 
@@ -206,6 +215,17 @@ lowest_ceiling(const struct rule_results *rules)
 	return lowest;
 }
 
+/* Records that a target goes from `before` to `after` replicas, unless it already loses more. */
+static void
+record_cut(struct difference *d, uint32_t before, uint32_t after)
+{
+	if (after >= before || (uint64_t)after * d->needed > (uint64_t)d->results[AFTER] * before)
+		return;
+	d->needed = d->results[BEFORE] = before;
+	d->results[AFTER] = after;
+	d->by_kind[DIFFERENCE_FEWER] = (struct difference_values){ "replicas", { before, after } };
+}
+
 /* A lower ceiling also removes the replicas that a target has because of its inner layers. The
  * stored count shows them without an evaluation of those layers. */
 static void
@@ -215,12 +235,8 @@ compare_stored_count(const struct tick_result *now, const struct pipeline_shadow
 	uint32_t before = MIN(now->before, lowest_ceiling(&shadow->active_result.rules));
 	uint32_t after = MAX(lowest_ceiling(&shadow->candidate_result.rules), now->spec.min);
 
-	if (after >= before || now->spec.overridden ||
-	    (uint64_t)after * d->needed > (uint64_t)d->results[AFTER] * before)
-		return;
-	d->needed = d->results[BEFORE] = before;
-	d->results[AFTER] = after;
-	d->by_kind[DIFFERENCE_FEWER] = (struct difference_values){ "replicas", { before, after } };
+	if (!now->spec.overridden)
+		record_cut(d, before, after);
 }
 
 /* The target is assumed to have traffic. */
@@ -247,6 +263,10 @@ compare_target(struct comparison *run, struct finding *f)
 	    reference_size(&result, &shadow), &f->difference);
 	if (f->object->inner != NULL)
 		compare_stored_count(&result, &shadow, &f->difference);
+	record_cut(&f->difference, f->cut.before, f->cut.after);
+	f->claims[BEFORE] = budget_claim_copy(run->arena, &shadow.active_result.claim);
+	f->claims[AFTER] = budget_claim_copy(run->arena, &shadow.candidate_result.claim);
+	f->size = MIN(result.before, shadow.active_result.desired);
 	f->difference.has_traffic = true;
 	f->blind = run->options->spec == NULL && !result.evidence.warm &&
 	    result.evidence.samples == 0 &&
@@ -366,10 +386,31 @@ capacity(const struct difference *d, int side)
 	return d->kind == ROW_TARGET ? d->results[side] : 100 - d->results[side];
 }
 
+/* Sets the verdict from the live results. `risk` is the harm in an outage, or NULL. */
+static void
+judge_live(const struct comparison *run, struct finding *f, const char *risk)
+{
+	const struct difference *d = &f->difference;
+
+	if (f->object->is_unchanged)
+		return;
+	if (f->text == NULL)
+		f->text = find_harm(run, f);
+	if (f->text == NULL)
+		f->text = risk;
+	if (f->text != NULL)
+		f->verdict = ROW_VERDICT_FAILED;
+	else if (f->cut.known ||
+	    (d->failures[BEFORE] == TICK_OK &&
+		(d->failures[AFTER] != TICK_OK ||
+		    fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
+			capacity(d, BEFORE) * CHANGE_PERCENT)))
+		f->verdict = ROW_VERDICT_PASSED;
+}
+
 static void
 compare_live(struct comparison *run, struct finding *f)
 {
-	struct difference *d = &f->difference;
 	const char *risk = NULL;
 
 	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
@@ -381,20 +422,90 @@ compare_live(struct comparison *run, struct finding *f)
 		compare_rules(run, f, evaluate_circuit_rules(run, f, BEFORE),
 		    evaluate_circuit_rules(run, f, AFTER));
 	}
-	if (f->object->is_unchanged)
-		return;
-	if (f->text == NULL)
-		f->text = find_harm(run, f);
-	if (f->text == NULL)
-		f->text = risk;
-	if (f->text != NULL)
-		f->verdict = ROW_VERDICT_FAILED;
-	else if (d->failures[BEFORE] == TICK_OK &&
-	    (d->failures[AFTER] != TICK_OK ||
-		fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
-		    capacity(d, BEFORE) * CHANGE_PERCENT))
-		f->verdict = ROW_VERDICT_PASSED;
+	judge_live(run, f, risk);
 }
+
+/* Budgets */
+
+/* Returns the fault of a budget whose members give different maximums only after the change. */
+static const char *
+find_new_budget_conflict(struct arena *arena, const struct budget_member *before,
+    const struct budget_member *after)
+{
+	for (size_t i = 0; before != NULL && i < before->claim.n_memberships; i++)
+		if (before->shares[i].budget->max != before->shares[i].budget->highest_max)
+			return NULL;
+	for (size_t i = 0; i < after->claim.n_memberships; i++) {
+		const struct budget_share *share = &after->shares[i];
+
+		if ((double)share->membership->terms.max < share->budget->highest_max &&
+		    share->membership->source == ROW_TERMS_CURRENT)
+			return arena_printf(arena,
+			    "the max of the budget %s must not depend on the target, but is %.15g for "
+			    "this one and %.15g for another",
+			    budget_text(arena, NULL, share->membership),
+			    budget_amount((double)share->membership->terms.max),
+			    budget_amount(share->budget->highest_max));
+	}
+	return NULL;
+}
+
+/* Judges a target again with its entitlements. `before` is NULL if it was in no budget. */
+static void
+judge_member(struct comparison *run, struct finding *f, const struct budget_member *before,
+    const struct budget_member *after)
+{
+	uint32_t size = before == NULL ? f->size : MIN(f->size, before->entitled);
+
+	if (f->text == NULL)
+		f->text = find_new_budget_conflict(run->arena, before, after);
+	if (after->entitled < size && !after->claim.is_observed) {
+		f->cut = (struct budget_cut){ true, size, after->entitled };
+		record_cut(&f->difference, size, after->entitled);
+		track_peak(run, f);
+	}
+	judge_live(run, f, NULL);
+}
+
+/* Divides the budgets on both sides among `n` findings that have the same versions. */
+static void
+divide_budgets(struct comparison *run, struct finding *findings, size_t n)
+{
+	struct budget_member **members[SIDES];
+
+	for (int side = 0; side < SIDES; side++) {
+		struct budget_division division = { .arena = run->scratch };
+
+		members[side] = arena_array(run->scratch, n, sizeof(*members[side]));
+		for (size_t i = 0; i < n; i++)
+			members[side][i] = budget_division_add(&division, findings[i].ref.key,
+			    &findings[i].claims[side]);
+		budget_division_run(&division);
+	}
+	for (size_t i = 0; i < n; i++)
+		if (members[AFTER][i] != NULL && !findings[i].object->is_unchanged)
+			judge_member(run, &findings[i], members[BEFORE][i], members[AFTER][i]);
+	arena_reset(run->scratch);
+}
+
+/* A bundle or a document reaches all members of the budgets that it defines. The check of a spec
+ * has to read the other members (budget_conflicts.h). */
+static void
+compare_budgets(struct comparison *run)
+{
+	struct finding *all = run->findings;
+
+	for (size_t first = 0, end = 1; run->options->spec == NULL && end <= run->evaluated;
+	     end++) {
+		if (end < run->evaluated &&
+		    all[end].object->versions == all[first].object->versions)
+			continue;
+		divide_budgets(run, all + first, end - first);
+		first = end;
+	}
+}
+
+/* Stress tests */
 
 /* Makes the finding inconclusive if missing metrics could hide a collapse of the target. */
 static void
@@ -709,7 +820,7 @@ compare_all_layers(struct comparison *run, const struct finding *f,
 	struct dry_run_object object = { .kind = f->object->kind,
 		.rows = { f->object->rows[BEFORE], f->object->rows[AFTER] },
 		.versions = versions };
-	struct finding full = { .object = &object, .ref = f->ref };
+	struct finding full = { .object = &object, .ref = f->ref, .cut = f->cut };
 
 	compare_live(run, &full);
 	/* To clear a finding, the object must also pass the tests that follow the live input. */
@@ -857,6 +968,7 @@ dry_run_compare(const struct dry_run_options *options, struct tick *tick,
 		arena_reset(run->scratch);
 	}
 	run->out_of_fuel = run->evaluated < n;
+	compare_budgets(run);
 	/* This sorts the most affected objects to the front, where the sample is taken. */
 	run->peaks = peaks_value(run);
 	if (!creates_object(run))

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "api/wire/wire.h"
+#include "controller/replica/eval_inputs.h"
 #include "storage/state/object.h"
 
 #define NO_SIZE UINT64_MAX
@@ -18,7 +19,6 @@ enum size_field {
 	SPEC_MAX,
 	SPEC_INITIAL,
 	SPEC_PAUSED,
-	SPEC_GROUP,
 	SPEC_SCHEDULED_MIN,
 	SPEC_SCHEDULED_MAX,
 	SIZE_FIELDS,
@@ -38,7 +38,6 @@ static const struct {
 	[SPEC_MAX] = { "max", LOWER_LIMITS },
 	[SPEC_INITIAL] = { "replicas", RULE_BIT(RULE_AT_MOST) },
 	[SPEC_PAUSED] = { "the paused size", UPPER_LIMITS | LOWER_LIMITS },
-	[SPEC_GROUP] = { "the group's limit", LOWER_LIMITS },
 	[SPEC_SCHEDULED_MIN] = { "the scheduled min", RULE_BIT(RULE_AT_MOST), true },
 	[SPEC_SCHEDULED_MAX] = { "the scheduled max", RULE_BIT(RULE_AT_LEAST), true },
 };
@@ -47,7 +46,7 @@ struct conflict_check {
 	const struct size_change *change;
 	enum scope_level level; /* of the rules that it checks */
 	const struct tick *tick;
-	const struct pipeline_observed *observed;
+	struct windows *windows;
 	struct row_target stored;
 	struct arena *arena;
 };
@@ -121,7 +120,8 @@ evaluate_spec(const struct conflict_check *check, const struct row_target_spec *
 {
 	const struct row_target *stored = &check->stored;
 	const uint64_t desired = state_desired_for_spec(stored, spec);
-	struct pipeline_observed observed = *check->observed;
+	struct pipeline_observed observed = windows_get_observed(check->windows,
+	    check->change->key);
 	struct evaluated_spec ret = { 0 };
 	struct tick tick = *check->tick;
 	struct tick_result result;
@@ -145,8 +145,6 @@ evaluate_spec(const struct conflict_check *check, const struct row_target_spec *
 	    desired :
 	    NO_SIZE;
 	ret.sizes[SPEC_PAUSED] = scaling_spec_paused_replicas(spec);
-	ret.sizes[SPEC_GROUP] = spec->group.known ? spec->group.max / MAX(spec->group.weight, 1U) :
-						    NO_SIZE;
 	ret.sizes[SPEC_SCHEDULED_MIN] = result.spec.scheduled_min;
 	ret.sizes[SPEC_SCHEDULED_MAX] = wire_u64_or(wire_get(result.input, "spec"), "max", NO_SIZE);
 	if (ret.sizes[SPEC_SCHEDULED_MAX] >= spec->max)
@@ -248,18 +246,109 @@ find_spec_conflict(const struct conflict_check *check)
 	return conflict;
 }
 
+static const char *
+find_override_conflict(const struct conflict_check *check)
+{
+	const struct evaluated_spec stored = evaluate_spec(check, &check->stored.spec, 0);
+	const uint64_t replicas = check->change->override;
+
+	if (count_excess(&stored, replicas, RULE_AT_MOST) == 0)
+		return NULL;
+	return describe_conflict(check->arena, &stored, "an override to", replicas, RULE_AT_MOST);
+}
+
+/* Budgets */
+
+/* Evaluates a target for its claim. */
+static struct tick_result
+evaluate_row(const struct conflict_check *check, struct value row)
+{
+	struct tick tick = *check->tick;
+	struct pipeline_observed observed;
+	struct row_target target;
+	struct tick_result result;
+
+	row_target_read(row, &target);
+	observed = windows_get_observed(check->windows, target.key);
+	tick.tick_ns = latest_tick_ns(target.tick);
+	pipeline_target(&tick, row, &observed, check->arena, &result);
+	/* The count 1 of a new target that may scale to zero is only a placeholder. */
+	if (!row_size_is_usable(result.size) && target.spec.min == 0 && result.claim.wanted == 1)
+		result.claim = budget_claim_overridden(check->arena, &result.claim, 0);
+	return result;
+}
+
+/* Returns the target's row as the new spec would leave it. */
+static struct value
+edited_row(const struct conflict_check *check)
+{
+	const struct size_change *change = check->change;
+	struct arena *arena = check->arena;
+	struct row_target_spec spec;
+
+	row_target_spec_read(change->spec, &spec);
+	return ROW_REWRITE(arena, check->stored.known ? change->row : value_object_from(NULL, 0),
+	    target, .key = value_string(change->key), .spec = change->spec,
+	    .desired = wire_u64(arena, state_desired_for_spec(&check->stored, &spec)),
+	    .author_level = value_int(change->author_level),
+	    .changed = ROW_WRITE(arena, change, .time = value_int(clock_wall_ns())));
+}
+
+/* Returns the size that the change fixes, or NO_SIZE. */
+static uint64_t
+fixed_size(const struct size_change *change)
+{
+	struct row_target_spec spec;
+
+	row_target_spec_read(change->spec, &spec);
+	return spec.known ? scaling_spec_paused_replicas(&spec) : change->override;
+}
+
+static const char *
+find_budget_conflict(const struct conflict_check *check, struct budget_peers *peers)
+{
+	const struct size_change *change = check->change;
+	struct budget_edit edit = { .key = change->key,
+		.level = check->level,
+		.has_role = change->author_level >= check->level };
+	struct tick_result after;
+
+	if ((policy_rule_set(check->tick->active.policy)->kinds & RULE_BIT(RULE_BUDGET)) == 0)
+		return NULL;
+	after = evaluate_row(check, value_defined(change->spec) ? edited_row(check) : change->row);
+	if (after.claim.n_memberships == 0)
+		return NULL;
+	edit.rules = &after.rules;
+	edit.after = fixed_size(change) == NO_SIZE ?
+	    after.claim :
+	    budget_claim_overridden(check->arena, &after.claim,
+		(uint32_t)MIN(fixed_size(change), (uint64_t)SCALE_REPLICAS_MAX));
+	if (check->stored.known) {
+		edit.before = evaluate_row(check, change->row).claim;
+		edit.before.size = edit.before.n_memberships != 0 ? edit.before.size :
+								    (uint32_t)check->stored.desired;
+	}
+	/* The policy has the layer of the target's namespace only for that namespace's budgets. */
+	for (struct budget_peer *peer = peers->list.items; peer < peers->list.items + peers->list.n;
+	     peer++)
+		if (value_defined(peer->row) &&
+		    (check->level != LEVEL_NAMESPACE ||
+			scope_eq(scope_parse(peer->key), scope_parse(change->key))))
+			peer->claim = evaluate_row(check, peer->row).claim;
+	return budget_conflict_find(&edit, peers, check->arena);
+}
+
 const char *
 rule_conflict_find(const struct size_change *change, enum scope_level level,
-    const struct tick *tick, const struct pipeline_observed *observed, struct arena *arena)
+    const struct tick *tick, struct windows *windows, struct budget_peers *peers,
+    struct arena *arena)
 {
-	struct conflict_check check = { change, level, tick, observed, .arena = arena };
-	struct evaluated_spec stored;
+	struct conflict_check check = { change, level, tick, windows, .arena = arena };
+	const char *conflict = NULL;
 
 	row_target_read(change->row, &check.stored);
-	if (value_defined(change->spec))
-		return find_spec_conflict(&check);
-	stored = evaluate_spec(&check, &check.stored.spec, 0);
-	if (count_excess(&stored, change->override, RULE_AT_MOST) == 0)
-		return NULL;
-	return describe_conflict(arena, &stored, "an override to", change->override, RULE_AT_MOST);
+	if (level != LEVEL_NAMESPACE)
+		conflict = value_defined(change->spec) ? find_spec_conflict(&check) :
+							 find_override_conflict(&check);
+	return conflict != NULL ? conflict : find_budget_conflict(&check, peers);
 }

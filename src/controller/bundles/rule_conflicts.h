@@ -2,6 +2,8 @@
  * every rule at a tick, so only admission can make a scope's limits binding for the inner ones. */
 #pragma once
 
+#include "controller/bundles/budget_conflicts.h"
+#include "controller/windows/windows.h"
 #include "decision/pipeline/pipeline.h"
 
 /* A new spec for a target, or an override of it. */
@@ -11,9 +13,12 @@ struct size_change {
 	struct value spec; /* the new one; undefined for an override */
 	uint64_t override; /* its replicas */
 	uint64_t size; /* that a hold keeps; UINT64_MAX if it is unknown */
+	enum scope_level author_level; /* the outermost that the role of its author covers */
 };
 
 /* Returns one line about a conflict with the rules of `level` that the change creates or worsens,
- * in `arena`, or NULL. It evaluates the policy of `tick`, so call it in the sandbox. */
+ * in `arena`, or NULL. It evaluates the policy of `tick`, so call it in the sandbox. It
+ * updates the claims of `peers` that may be outdated. */
 const char *rule_conflict_find(const struct size_change *change, enum scope_level level,
-    const struct tick *tick, const struct pipeline_observed *observed, struct arena *arena);
+    const struct tick *tick, struct windows *windows, struct budget_peers *peers,
+    struct arena *arena);

@@ -1,12 +1,11 @@
 /* Admission of target and circuit specs. A held spec is not stored: its author repeats it with
  * an approval. An edit passes three checks:
  *
- * 1. The size that it gives a target at once, past the policy and the guards, and what that leaves
- *    to the rest of its group. This check asks the state machine for the count, so it covers every
- *    field and override that can set one.
+ * 1. The size that it gives a target at once, past the policy and the guards. This check asks the
+ *    state machine for the count, so it covers every field and override that can set one.
  * 2. The dry run of bundles and documents, for the edited object only.
  * 3. The rules of the region and of "*" (rule_conflicts.h). Approving a conflict takes the role for
- *    the scope of the rule. The namespace's own rules do not bind its specs. */
+ *    the scope of the rule. Of the namespace's own rules, only its budgets can hold a spec. */
 #include <inttypes.h>
 
 #include "api/row/call_settings.h"
@@ -15,7 +14,6 @@
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/rpc/rbac.h"
-#include "decision/limits/group_budget.h"
 #include "storage/state/object.h"
 
 struct edit {
@@ -71,8 +69,7 @@ describe_fixed(const struct edit *edit)
 	    STR_ARG(edit->target.override.user), STR_ARG(edit->target.key));
 }
 
-/* Returns the most replicas that the target can keep with `spec` and the count `desired`. Its group
- * counts here too, because find_group_harm() compares stored counts, not the observed size. */
+/* Returns the most replicas that the target can keep with `spec` and the count `desired`. */
 static uint64_t
 size_limit(const struct row_target *target, const struct row_target_spec *spec, uint64_t desired)
 {
@@ -80,10 +77,7 @@ size_limit(const struct row_target *target, const struct row_target_spec *spec, 
 
 	if (!scaling_spec_is_enforced(spec))
 		return UINT64_MAX;
-	if (is_fixed(target, spec))
-		return desired;
-	return spec->group.known ? MIN(limit, spec->group.max / MAX(spec->group.weight, 1U)) :
-				   limit;
+	return is_fixed(target, spec) ? desired : limit;
 }
 
 /* Returns the harm that the edit would do at once to a workload of the size `observed`, or NULL.
@@ -177,99 +171,6 @@ find_schedule_harm(const struct edit *edit)
 	return harm;
 }
 
-/* The members of its group */
-
-struct group_check {
-	struct row_target edited; /* as it would be stored */
-	struct group_budgets budgets;
-	struct arena *arena;
-};
-
-/* Returns the edited target as a member with `spec` and the count `desired`. */
-static struct row_target
-member_row(const struct edit *edit, const struct row_target_spec *spec, uint64_t desired)
-{
-	return (struct row_target){ .key = edit->request->routing.key,
-		.spec = *spec,
-		.desired = desired,
-		.status = edit->target.status,
-		.override = edit->target.override };
-}
-
-/* Returns true if the target joins a group, or enters its division with another claim. */
-static bool
-may_take_from_group(const struct edit *edit)
-{
-	const struct row_target before = member_row(edit, &edit->target.spec, edit->target.desired);
-	const struct row_target after = member_row(edit, &edit->spec, edit->desired);
-	struct group_budgets both = { 0 };
-
-	if (!before.spec.group.known || !after.spec.group.known)
-		return after.spec.group.known;
-	group_budgets_add_steady(&both, edit->request->arena, &before);
-	group_budgets_add_steady(&both, edit->request->arena, &after);
-	return !group_member_eq(&both.members.items[0], &both.members.items[1]);
-}
-
-static void
-add_if_other_member(void *data, struct value row, struct arena *arena)
-{
-	struct group_check *check = data;
-	const struct row_target *edited = &check->edited;
-	struct row_target target;
-
-	UNUSED(arena);
-	row_target_read(row, &target);
-	if (target.spec.group.known && str_eq(target.spec.group.name, edited->spec.group.name) &&
-	    str_eq(state_path_scope(target.key).space, state_path_scope(edited->key).space) &&
-	    !str_eq(target.key, edited->key))
-		group_budgets_add_steady(&check->budgets, check->arena, &target);
-}
-
-/* Returns how a member of the group of `edited` would lose replicas at once, or NULL. Only a
- * collapse counts, unless `counts_any_loss` is set. */
-static const char *
-find_group_loss(struct request *request, const struct row_target *edited, bool counts_any_loss)
-{
-	const struct state_list_query region = { .region = state_path_scope(edited->key).region };
-	struct group_check check = { .arena = request->arena, .edited = *edited };
-	struct diag diag = { 0 };
-	struct state_view *view;
-	enum err e = replica_open_view(request->replica, &view, &diag);
-
-	if (e == OK) {
-		e = table_scan_part(view, STATE_TABLE_TARGET, region, NULL, add_if_other_member,
-		    &check, &diag);
-		state_view_close(view);
-	}
-	if (e != OK)
-		return arena_printf(check.arena, "its group cannot be read: %s", diag.text);
-	group_budgets_add_steady(&check.budgets, check.arena, &check.edited);
-	group_budgets_divide(&check.budgets);
-	for (size_t i = 0; i < check.budgets.members.n; i++) {
-		const struct group_member *m = &check.budgets.members.items[i];
-
-		if (m->allowance.known &&
-		    (counts_any_loss ||
-			row_size_is_collapse(NULL, m->claim.wanted, m->allowance.replicas)))
-			return arena_printf(check.arena,
-			    "group " STR_FMT " would take " STR_FMT " from %" PRIu32 " to %" PRIu64
-			    " replicas at once",
-			    STR_ARG(edited->spec.group.name), STR_ARG(m->key), m->claim.wanted,
-			    m->allowance.replicas);
-	}
-	return NULL;
-}
-
-/* Returns the collapse that the edit would cause in the target's group, or NULL. */
-static const char *
-find_group_harm(const struct edit *edit)
-{
-	const struct row_target edited = member_row(edit, &edit->spec, edit->desired);
-
-	return may_take_from_group(edit) ? find_group_loss(edit->request, &edited, false) : NULL;
-}
-
 /* Returns false if the edit is harmless at any size, so that the windows are not needed. */
 static bool
 may_harm_size(const struct edit *edit)
@@ -278,7 +179,7 @@ may_harm_size(const struct edit *edit)
 	const struct pipeline_observed largest = { .known = true, .replicas = UINT32_MAX };
 
 	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL ||
-	    edit->schedule_harm != NULL || may_take_from_group(edit);
+	    edit->schedule_harm != NULL;
 }
 
 /* The dry run */
@@ -287,8 +188,8 @@ may_harm_size(const struct edit *edit)
  * the dry run get their new values. */
 static const char *const neutral_fields[] = { SPEC_FIELD(target, min), SPEC_FIELD(target, max),
 	SPEC_FIELD(target, replicas), SPEC_FIELD(target, paused), SPEC_FIELD(target, mode),
-	SPEC_FIELD(target, service), SPEC_FIELD(target, actuator), SPEC_FIELD(target, group),
-	SPEC_FIELD(target, hook_timeout), SPEC_FIELD(target, agents), SPEC_FIELD(circuit, zone) };
+	SPEC_FIELD(target, service), SPEC_FIELD(target, actuator), SPEC_FIELD(target, hook_timeout),
+	SPEC_FIELD(target, agents), SPEC_FIELD(circuit, zone) };
 
 /* Sets the row with which the dry run compares the new spec. Returns false if there is nothing
  * to compare, if the edit is a rollback, or if the policy will not set the size. */
@@ -349,7 +250,8 @@ find_binding_rules(struct edit *edit, struct state_view *view, bool uses_role)
 
 	if (exempt == LEVEL_GLOBAL)
 		return false;
-	edit->binding = scope_outer(scope_parse(request->routing.key), exempt + 1);
+	edit->binding = scope_outer(scope_parse(request->routing.key),
+	    uses_role ? exempt + 1 : LEVEL_NAMESPACE);
 	return scope_is_under_bundle(view, edit->binding, request->arena);
 }
 
@@ -386,7 +288,8 @@ prepare_rule_check(struct edit *edit, struct state_view *view)
 	edit->size = (struct size_change){ .key = request->routing.key,
 		.row = edit->row,
 		.spec = edit->change.spec,
-		.size = held_size(edit, view) };
+		.size = held_size(edit, view),
+		.author_level = rbac_outermost_level(request) };
 	return true;
 }
 
@@ -468,8 +371,6 @@ dry_run_job(void *data)
 	if (harm == NULL)
 		harm = edit->schedule_harm;
 	if (harm == NULL)
-		harm = find_group_harm(edit);
-	if (harm == NULL)
 		return;
 	edit->result.verdict = ROW_VERDICT_FAILED;
 	edit->result.reason = str_from_c(arena_printf(arena, STR_FMT ": %s%s" STR_FMT, STR_ARG(key),
@@ -515,6 +416,14 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 		    STR_ARG(scope.space));
 }
 
+/* Returns `args` with the scope of the caller's role, by which budgets judge the target's floors. */
+static struct value
+with_author_level(const struct request *request, struct value args)
+{
+	return value_object_with(request->arena, args, value_string_c("author_level"),
+	    value_int(rbac_outermost_level(request)));
+}
+
 void
 spec_admit(struct bundle_service *service, struct request *request, enum state_command_kind kind,
     struct value args)
@@ -527,6 +436,8 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 
 	if (is_approved && is_target)
 		args = value_object_with(arena, args, value_string_c("approved"), value_bool(true));
+	if (is_target)
+		args = with_author_level(request, args);
 	*edit = (struct edit){ .request = request,
 		.command = kind,
 		.args = value_object_without(arena, args, value_string_c("dry_run")),
@@ -561,18 +472,30 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 
 /* Overrides */
 
-/* Returns what the rest of its group would lose to an override of `target`, or NULL. Within `max`,
- * the group's authors have already agreed to that. */
+/* Returns the harm that an override would do to the budgets that the caller's role covers, or NULL.
+ * Within `max`, it needs no approval, because the operator may be in a hurry. */
 static const char *
-find_override_harm(struct request *request, struct row_target target, uint64_t replicas)
+find_override_harm(const struct edit *edit, struct state_view *view, uint64_t replicas)
 {
-	if (!target.spec.group.known || !scaling_spec_is_enforced(&target.spec) ||
-	    replicas <= MAX(target.spec.max, target.desired) || replicas > SCALE_REPLICAS_MAX)
+	struct arena *arena = edit->request->arena;
+	const struct row_target *target = &edit->target;
+	const enum scope_level role = rbac_outermost_level(edit->request);
+	struct budget_edit change = { .key = target->key, .has_role = true };
+	struct budget_peers peers = { 0 };
+	struct diag diag = { 0 };
+	const char *harm = NULL;
+
+	change.before = budget_claim_read(arena, target);
+	if (change.before.n_memberships == 0 ||
+	    replicas <= MAX(target->spec.max, target->desired) || replicas > SCALE_REPLICAS_MAX)
 		return NULL;
-	target.desired = replicas;
-	target.override = (struct row_override){ .known = true, .kind = ROW_OVERRIDE_SET };
-	target.fence = 0; /* The override confirms the size even of a restored target. */
-	return find_group_loss(request, &target, true);
+	change.after = budget_claim_overridden(arena, &change.before, (uint32_t)replicas);
+	if (budget_peers_read(view, scope_outer(scope_parse(target->key), MIN(role, LEVEL_REGION)),
+		target->key, arena, &peers, &diag) != OK)
+		return arena_printf(arena, "its budgets cannot be read: %s", diag.text);
+	for (; harm == NULL && change.level <= role; change.level++)
+		harm = budget_conflict_find(&change, &peers, arena);
+	return harm;
 }
 
 /* Returns the size that an override sets, or 0. One without a size prolongs an earlier one. */
@@ -583,8 +506,8 @@ override_size(const struct edit *edit)
 	    edit->target.override.known ? edit->target.desired : 0);
 }
 
-/* An override must not wait behind dry runs, so the rare check of its group runs on the event loop.
- * An operator waits only for the ceilings of the scopes that its role does not cover. */
+/* An override must not wait behind dry runs, so the rare check of its harm runs on the event loop.
+ * An operator waits only for the ceilings and budgets of the scopes that its role does not cover. */
 void
 override_admit(struct bundle_service *service, struct request *request, struct value args)
 {
@@ -597,18 +520,21 @@ override_admit(struct bundle_service *service, struct request *request, struct v
 
 	if (view == NULL)
 		return;
-	*edit = (struct edit){ .request = request, .command = STATE_OVERRIDE_TARGET, .args = args };
+	*edit = (struct edit){ .request = request,
+		.command = STATE_OVERRIDE_TARGET,
+		.args = with_author_level(request, args) };
 	IGNORE_RESULT(state_get(view, STATE_TABLE_TARGET, key, arena, &edit->row, NULL));
 	row_target_read(edit->row, &edit->target);
-	edit->size = (struct size_change){
-		.key = key, .row = edit->row, .override = override_size(edit)
-	};
+	edit->size = (struct size_change){ .key = key,
+		.row = edit->row,
+		.override = override_size(edit),
+		.author_level = rbac_outermost_level(request) };
 	checks_ceilings = edit->target.known && edit->size.override != 0 &&
 	    find_binding_rules(edit, view, true) &&
 	    !state_is_duplicate(view, request->client, request->seq);
-	state_view_close(view);
 	if (!is_approved)
-		harm = find_override_harm(request, edit->target, wire_u64_or(args, "replicas", 0));
+		harm = find_override_harm(edit, view, wire_u64_or(args, "replicas", 0));
+	state_view_close(view);
 	if (harm != NULL)
 		dry_run_refuse(request, &(struct dry_run_result){ .reason = str_from_c(harm) });
 	else if (checks_ceilings)

@@ -7,7 +7,6 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/live.h"
-#include "decision/limits/group_budget.h"
 #include "storage/state/args.h"
 
 /* A job for events leaves the rest to its next turn after this time, half of a scaling slice. */
@@ -21,7 +20,6 @@ struct walk {
 	struct state_view *view;
 	enum row_object kind;
 	struct tick tick;
-	struct group_budgets groups;
 	struct call_graph_builder *graph; /* only while subscribing */
 	struct str last_key; /* of the last target that this slice visited */
 	bool stop; /* the slice has ended */
@@ -155,7 +153,9 @@ decide_one(struct walk *walk, const struct region *region, struct value row, str
 	struct tick_job *job = walk->job;
 	struct tick *tick = &walk->tick;
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
-	struct tick_outcome outcome = { .key = key, .recorded_inputs = VALUE_UNDEF };
+	struct tick_outcome outcome = {
+		.key = key, .allowance = tick->allowance, .recorded_inputs = VALUE_UNDEF
+	};
 	struct live_rollout *rollout = region == NULL ? NULL :
 							live_rollouts_find(get_rollouts(walk), key);
 
@@ -376,6 +376,9 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
 	walk->tick.active =
 	    policy_as_active(region_object_policy(job, walk->view, region, key)->policy);
 	walk->last_key = key;
+	if (job->kind == TICK_TARGETS)
+		walk->tick.allowance = budget_ledger_visit(&job->evaluator->budget_ledger, key,
+		    tick_job_is_tick(job) ? job->number : 0);
 	if (job->kind == TICK_TARGETS && walk->tick.learn)
 		prepare_forecaster(walk, key, arena);
 	if (namespaces_contain(job->waiting, key) ||
@@ -387,22 +390,17 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
 		result = &vec_last(&job->outcomes).result;
 	if (job->kind == TICK_TARGETS && walk->tick.learn)
 		collect_forecaster(job, key);
-	if (job->kind == TICK_TARGETS && !job->is_event)
-		group_budgets_add(&walk->groups, job->arena, row, result, job->outcomes.n - 1);
 	return result;
 }
 
-/* Returns true if the slice must end before the target `key`. The members of a group are in
- * one namespace, and must be in one slice. */
+/* Returns true if the slice must end before the next target. */
 static bool
-is_slice_over(const struct walk *walk, struct str key)
+is_slice_over(const struct walk *walk)
 {
 	const struct tick_job *job = walk->job;
 
 	return job->slice_ns != 0 && walk->last_key.len != 0 &&
-	    clock_mono_ns() - job->started_ns >= job->slice_ns &&
-	    (walk->groups.members.n == 0 ||
-		!str_is_below(key, region_key_scope(vec_last(&walk->groups.members).key)));
+	    clock_mono_ns() - job->started_ns >= job->slice_ns;
 }
 
 static void
@@ -412,7 +410,7 @@ decide_target(void *data, struct value row, struct arena *arena)
 	struct row_object_ref ref;
 
 	row_object_ref_read(row, &ref);
-	if (!walk->stop && is_slice_over(walk, ref.key)) {
+	if (!walk->stop && is_slice_over(walk)) {
 		walk->stop = true;
 		walk->job->resume_after = walk->last_key;
 	}
@@ -510,52 +508,110 @@ decide_circuits(struct walk *walk, struct diag *diag)
 	return e;
 }
 
-/* Groups, events and whole ticks */
+/* Budgets */
 
-/* Evaluates again each target that its group limits, and replaces its outcome. */
+/* Evaluates a target again with another allowance, and replaces its outcome. */
 static enum err
-limit_groups(struct walk *walk, struct diag *diag)
+apply_allowance(struct walk *walk, struct tick_outcome *outcome, struct row_allowance allowance,
+    struct diag *diag)
 {
-	struct tick_job *job = walk->job;
 	struct arena *arena = arena_new();
-	enum err e = OK;
+	struct value row;
+	enum err e = state_get(walk->view, STATE_TABLE_TARGET, outcome->key, arena, &row, diag);
 
-	group_budgets_divide(&walk->groups);
-	for (size_t i = 0; i < walk->groups.members.n; i++) {
-		const struct group_member *member = &walk->groups.members.items[i];
-		struct tick_outcome *outcome;
-		struct value row;
-
-		if (!member->allowance.known)
-			continue;
-		arena_reset(arena);
-		e = state_get(walk->view, STATE_TABLE_TARGET, member->key, arena, &row, diag);
-		if (e != OK)
-			break;
-		outcome = &job->outcomes.items[member->index];
+	if (e == OK) {
 		walk->tick.active = outcome->active;
-		walk->tick.allowance = member->allowance;
+		walk->tick.allowance = allowance;
 		*outcome = decide_one(walk, NULL, row, outcome->key, arena);
 	}
-	walk->tick.allowance.known = false;
 	arena_free(arena);
 	return e;
 }
 
-/* Counts a target's stored size against its group. That includes targets at
- * zero, which may still be draining or state the group's lowest maximum. */
-static void
-claim_row(void *data, struct value row, struct arena *arena)
+/* Returns true if the members of a budget give different maximums, and no rollout explains it. */
+static bool
+has_budget_conflict(const struct walk *walk, const struct budget_share *share)
 {
-	struct walk *walk = data;
+	const struct budget *budget = share->budget;
 
-	UNUSED(arena);
-	group_budgets_add(&walk->groups, walk->job->arena, row, NULL, 0);
+	/* One report is enough, and the first member with the lowest maximum gets it. */
+	for (size_t i = 0; budget->max != budget->highest_max && i < budget->shares.n; i++)
+		if ((double)budget->shares.items[i]->membership->terms.max == budget->max)
+			return budget->shares.items[i] == share &&
+			    !is_in_rollout(walk, share->member->key);
+	return false;
 }
 
-/* Evaluates the job's woken targets that are still at zero. */
+static void
+describe_budget_problems(const struct walk *walk, const struct budget_member *member,
+    struct tick_result *result)
+{
+	struct arena *arena = walk->job->arena;
+
+	for (size_t i = 0; i < member->claim.n_memberships; i++) {
+		const struct budget_share *share = &member->shares[i];
+		const struct budget *budget = share->budget;
+
+		if (share->overdraws)
+			result->overdraft = arena_printf(arena,
+			    "The budget %s has a maximum of %.15g, but its members keep %.15g",
+			    budget_text(arena, &result->rules, share->membership),
+			    budget_amount(budget->highest_max), budget_amount(budget->entitled));
+		if ((double)share->membership->terms.max == budget->max &&
+		    has_budget_conflict(walk, share))
+			result->budget_conflict = arena_printf(arena,
+			    "The budget %s has a maximum of %.15g for this target, and of %.15g for "
+			    "another",
+			    budget_text(arena, &result->rules, share->membership),
+			    budget_amount(budget->max), budget_amount(budget->highest_max));
+	}
+}
+
+/* Divides the budgets of the targets that this slice or event has evaluated. Each of them was
+ * evaluated with its last allowance, so only one whose allowance changes is evaluated again. */
 static enum err
-decide_woken(struct walk *walk, struct diag *diag)
+divide_budgets(struct walk *walk, struct diag *diag)
+{
+	struct tick_job *job = walk->job;
+	struct ledger_job division = { .view = walk->view,
+		.arena = arena_new(),
+		.tick = tick_job_is_tick(job) ? job->number : 0,
+		.ends_tick = tick_job_is_tick(job) && !tick_job_continues(job) };
+	enum err e;
+
+	division.claims = arena_array(division.arena, job->outcomes.n - job->first_outcome,
+	    sizeof(*division.claims));
+	for (size_t i = job->first_outcome; i < job->outcomes.n; i++)
+		if (job->outcomes.items[i].result.claim.known)
+			division.claims[division.n_claims++] = (struct fresh_claim){
+				job->outcomes.items[i].key, &job->outcomes.items[i].result.claim
+			};
+	e = budget_ledger_divide(&job->evaluator->budget_ledger, &division, diag);
+	for (size_t i = job->first_outcome, n = 0; e == OK && i < job->outcomes.n; i++) {
+		struct tick_outcome *outcome = &job->outcomes.items[i];
+		const struct budget_member *member;
+		struct row_allowance allowance = { .known = false };
+
+		if (!outcome->result.claim.known)
+			continue;
+		member = division.claims[n++].member;
+		if (member != NULL)
+			allowance = member->allowance;
+		if (!allowance_eq(&outcome->allowance, &allowance))
+			e = apply_allowance(walk, outcome, allowance, diag);
+		if (member != NULL)
+			describe_budget_problems(walk, member, &outcome->result);
+	}
+	walk->tick.allowance.known = false;
+	arena_free(division.arena);
+	return e;
+}
+
+/* Events and whole ticks */
+
+/* Evaluates the job's woken targets that are still at zero. */
+static void
+decide_woken(struct walk *walk)
 {
 	const struct tick_job *job = walk->job;
 	struct arena *arena = arena_new();
@@ -573,9 +629,6 @@ decide_woken(struct walk *walk, struct diag *diag)
 			decide_target(walk, row, arena);
 	}
 	arena_free(arena);
-	return walk->groups.members.n == 0 ?
-	    OK :
-	    table_scan(walk->view, STATE_TABLE_TARGET, claim_row, walk, diag);
 }
 
 /* Evaluates an object for an event, and keeps the outcome only if it is the job's first decision
@@ -686,8 +739,10 @@ decide_objects(struct walk *walk, struct diag *diag)
 	const struct state_list_query rest = { .after = job->resume_after };
 
 	job->resume_after = STR("");
-	if (job->woken.n != 0)
-		return decide_woken(walk, diag);
+	if (job->woken.n != 0) {
+		decide_woken(walk);
+		return OK;
+	}
 	if (job->kind == TICK_CIRCUITS)
 		return decide_circuits(walk, diag);
 	return table_scan_part(walk->view, STATE_TABLE_TARGET, rest, &walk->stop, decide_target,
@@ -725,8 +780,8 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 		e = decide_objects(&walk, diag);
 	if (e == OK)
 		e = walk.e;
-	if (e == OK)
-		e = limit_groups(&walk, diag);
+	if (e == OK && targets)
+		e = divide_budgets(&walk, diag);
 	if (e == OK)
 		store_layers(job);
 	if (e == OK && is_tick && !tick_job_continues(job)) {
@@ -846,6 +901,7 @@ tick_job_run(void *data)
 		sweep_forecasters(job->evaluator, 0);
 		rollup_recorder_reset(&job->evaluator->recorder);
 		circuit_index_reset(&job->evaluator->circuit_index);
+		budget_ledger_reset(&job->evaluator->budget_ledger);
 		windows_lock(job->evaluator->windows);
 		call_graph_reset(windows_call_graph(job->evaluator->windows));
 		windows_unlock(job->evaluator->windows);

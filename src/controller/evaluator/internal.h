@@ -9,6 +9,7 @@
 #pragma once
 
 #include "base/region_key.h"
+#include "controller/evaluator/budget_ledger.h"
 #include "controller/evaluator/checkpoint.h"
 #include "controller/evaluator/circuit_index.h"
 #include "controller/evaluator/evaluator.h"
@@ -23,6 +24,7 @@ struct tick_outcome {
 	const struct metric_sums *sums; /* a circuit's last STATUS_INTERVALS intervals */
 	struct pipeline_observed observed; /* only for targets */
 	struct call_graph_status graph; /* only for targets at a tick */
+	struct row_allowance allowance; /* with which a target was evaluated */
 	struct tick_result result;
 	struct policy_active
 	    active; /* the deciding version; only the worker may use its pointers */
@@ -114,6 +116,7 @@ struct evaluator {
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
 	struct rollup_recorder recorder; /* of the same term; owned by the worker */
+	struct budget_ledger budget_ledger; /* of the same term; owned by the worker */
 };
 
 /* Adds the job's outcomes to the open interval. If that ends, moves it to job->rollups. */

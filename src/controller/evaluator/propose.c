@@ -419,7 +419,9 @@ propose_whole_tick(struct tick_job *job)
 void
 tick_job_propose(struct tick_job *job)
 {
-	bool leads = cluster_is_leader(replica_cluster(job->evaluator->replica));
+	const struct cluster *cluster = replica_cluster(job->evaluator->replica);
+	/* A leader of the time in between may have given away the same room of a budget. */
+	bool leads = cluster_is_leader(cluster) && cluster_term(cluster) == job->term;
 
 	/* Hold a reference, because a proposal can complete synchronously. */
 	job->proposing = 1;

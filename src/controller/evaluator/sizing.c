@@ -90,7 +90,7 @@ load_is_steady(const struct sizing *s)
 	    (is_overstated || !has_risen(s->cycle_load.replicas, s->load.replicas));
 }
 
-/* A size beyond the proposal was forced, as by a bound, a schedule or a group. */
+/* A size beyond the proposal was forced, as by a bound, a schedule or a budget. */
 static void
 advance_cycle(struct sizing *s, const struct tick_result *result, int64_t tick_s)
 {

@@ -118,6 +118,7 @@ tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result
 	facts->is_unavailable = result->has_unready_replica && !result->has_ready_replica;
 	if (!facts->is_unavailable)
 		facts->was_available = result->has_ready_replica;
+	facts->without_budgets = result->without_budgets;
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
 	facts->proven = get_metric(capacity, "proven", 0);
@@ -125,6 +126,9 @@ tick_facts_set_target(struct tick_facts *facts, const struct tick_result *result
 	facts->symptom = result->spec.self_tuning && is_serious ? result->symptom : SYMPTOM_NONE;
 	facts->has_failed_trial = result->has_failed_trial;
 	set_text(facts, FACT_ANOMALY, result->anomaly);
+	set_str(facts, FACT_BUDGET_LIMIT, guard_reason(result, "budget"));
+	set_text(facts, FACT_OVERDRAFT, result->overdraft);
+	set_text(facts, FACT_BUDGET_CONFLICT, result->budget_conflict);
 	set_str(facts, FACT_AGENT,
 	    result->actuator.tag == VALUE_STRING ? value_str(result->actuator) : STR(""));
 	if (result->actuator.tag == VALUE_OBJECT)

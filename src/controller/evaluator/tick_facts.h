@@ -15,6 +15,9 @@ enum tick_fact {
 	FACT_EMPTY_METRIC, /* the name of a query whose `if_empty` applies */
 	FACT_RULE_METRIC, /* why a rule that lacks a metric holds the size */
 	FACT_ANOMALY,
+	FACT_BUDGET_LIMIT, /* the budget that allows no further replica */
+	FACT_OVERDRAFT, /* These two are as in struct tick_result. */
+	FACT_BUDGET_CONFLICT,
 	FACT_SETTINGS_ERROR,
 	FACT_AGENT, /* the actuator that the spec names, or the lease holder */
 	FACT_LABELS, /* that select the actuator, as JSON */
@@ -29,6 +32,7 @@ struct tick_facts { /* all zeros is empty */
 
 	/* Targets */
 	struct target_summary spec;
+	uint32_t without_budgets; /* as in struct tick_result */
 	double p99_ms; /* 0 if unknown */
 	bool misses_slo;
 	double proven, measured_limit; /* of input.capacity; 0 if unknown */

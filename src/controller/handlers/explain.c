@@ -337,7 +337,7 @@ explain_stored(struct explain *explain)
 
 /* The current moment, on a worker */
 
-/* Returns the limit that the target's group put on it at the last tick. */
+/* Returns the limit that the target's budgets put on it at the last tick. */
 static struct row_allowance
 last_allowance(struct value row)
 {
@@ -349,7 +349,7 @@ last_allowance(struct value row)
 	return status.allowance;
 }
 
-/* Gives a target's tick its query results, its group's limit and the circuits. */
+/* Gives a target's tick its query results, its allowance and the circuits. */
 static enum err
 add_target_inputs(const struct explain *explain, struct state_view *view, struct arena *arena,
     struct tick *tick, struct diag *diag)

@@ -276,26 +276,25 @@ check_maximum(const struct object_check *s)
 	const struct tick_facts *facts = s->facts;
 	const struct platform_bounds *platform = &facts->spec.platform;
 	const struct status_step *step = s->step;
-	bool grouped = strcmp(step->guard, "group") == 0;
 	bool by_platform = platform->has_max && step->desired >= platform->max;
 	bool capped = step->proposed > step->desired && facts->spec.min < facts->spec.max;
 	bool slow = facts->misses_slo && facts->calls >= SLO_CALLS_MIN;
-	const char *limit = grouped ? "its group's limit" : "its max";
 	const char *rule = facts->rules.texts[RULE_FACT_CEILING];
 	const char *state = slow ? "violates its SLO" : "is capped";
 	struct problem problem = { .type = PROBLEM_TARGET_AT_MAX,
 		.delay_s = is_inherited(s) ? 0 : s->tick_s,
 		.hold_s = 3 * s->tick_s };
 
-	if (!capped && !slow)
+	/* health_check_rules() reports a target that waits for a budget. */
+	if ((!capped && !slow) || facts->texts[FACT_BUDGET_LIMIT] != NULL)
 		return;
 	problem.cause = slow ?
 	    arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is %.0f ms.",
 		facts->p99_ms, facts->spec.slo_ms) :
 	    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed);
-	if (step->desired >= facts->spec.max || grouped || by_platform) {
+	if (step->desired >= facts->spec.max || by_platform) {
 		problem.summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
-		    state, by_platform ? "its platform's maximum" : limit, step->desired);
+		    state, by_platform ? "its platform's maximum" : "its max", step->desired);
 		problem.remedy = by_platform ?
 		    "If this lasts, raise the bound of the group or the agent's pool. For a "
 		    "container, remove a fixed host port or name." :

@@ -98,6 +98,64 @@ check_overruled(const struct object_check *s)
 			  "author of the other one for an exception." });
 }
 
+/* Reports a member that gets fewer replicas than it needs. */
+static void
+check_starved(const struct object_check *s)
+{
+	const char *budget = s->facts->texts[FACT_BUDGET_LIMIT];
+	const struct status_step *step = s->step;
+
+	if (budget == NULL || step->size_unknown)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
+		.instance = STR("budget"),
+		/* Replicas take a tick to move from one member to another. */
+		.delay_s = is_inherited(s) ? 0 : 2 * s->tick_s,
+		.hold_s = HOLD_TICKS * s->tick_s,
+		.summary = arena_printf(s->arena, "%s is starved at %u replica%s by a budget",
+		    s->name, step->desired, step->desired == 1 ? "" : "s"),
+		.cause = arena_printf(s->arena, "It needs %u, and is limited by the budget: %s.",
+		    s->facts->without_budgets, budget),
+		.remedy =
+		    "If this lasts, raise the budget or the target's priority, or reduce what "
+		    "the other members use. `regent explain target` shows their use." });
+}
+
+static void
+check_budgets(const struct object_check *s)
+{
+	const char *overdraft = s->facts->texts[FACT_OVERDRAFT];
+	const char *conflict = s->facts->texts[FACT_BUDGET_CONFLICT];
+
+	check_starved(s);
+	if (overdraft != NULL)
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_RULE_VIOLATED,
+			.instance = STR("budget"),
+			.delay_s = is_inherited(s) ? 0 : s->tick_s,
+			.hold_s = HOLD_TICKS * s->tick_s,
+			.summary = arena_printf(s->arena, "%s overdraws a budget", s->name),
+			.cause = arena_printf(s->arena,
+			    "%s, so none of them can grow. A budget does not cut a min, a floor, an "
+			    "override, an initial size, the last replica or an observed target.",
+			    overdraft),
+			.remedy = "Lower what keeps the target's size, or raise the budget." });
+	if (conflict != NULL)
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_POLICY_FAILING,
+			.instance = STR("budget"),
+			/* A new maximum reaches the members one after another. */
+			.delay_s = HOLD_TICKS * s->tick_s,
+			.summary = arena_printf(s->arena, "A budget of %s has several maximums",
+			    s->name),
+			.cause = arena_printf(s->arena,
+			    "%s. The lowest one limits growth, and only the highest removes replicas.",
+			    conflict),
+			.remedy =
+			    "Give all members the same max, or give each maximum its own reason." });
+}
+
 /* A team decides about its own circuit, but the author of an outer `trip` must learn of it. */
 static void
 check_outer_trip(const struct object_check *s)
@@ -125,8 +183,10 @@ health_check_rules(const struct object_check *s)
 {
 	check_warnings(s);
 	check_failures(s);
-	if (s->object->kind == ROW_TARGET)
+	if (s->object->kind == ROW_TARGET) {
 		check_overruled(s);
-	else
+		check_budgets(s);
+	} else {
 		check_outer_trip(s);
+	}
 }

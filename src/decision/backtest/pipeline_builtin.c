@@ -1,7 +1,10 @@
 /* The `regent.pipeline` builtin, which lets Rego tests run a policy through the
  * scaling guards. The test supplies the inputs; everything after that is
  * production code. */
+#include "decision/limits/budget_division.h"
 #include "decision/pipeline/series.h"
+
+enum { TARGETS_MAX = 100 }; /* In one call. */
 
 struct pipeline_tester {
 	struct layer *layer; /* Has no data document. */
@@ -75,8 +78,8 @@ object_key(const struct series *s, const struct row_test_scenario *scenario)
 		scope.region = STR("test");
 	if (scope.namespace.len == 0)
 		scope.namespace = STR("test");
-	return str_from_c(arena_printf(s->results, SCOPE_FMT "/%s/test", SCOPE_ARG(scope),
-	    s->kind == ROW_CIRCUIT ? "circuit" : "deployment"));
+	return str_from_c(arena_printf(s->results, SCOPE_FMT "/%s/test%.0u", SCOPE_ARG(scope),
+	    s->kind == ROW_CIRCUIT ? "circuit" : "deployment", s->number));
 }
 
 /* Puts the tested bundle under the outer layers, unless the object is not in its scope. A team
@@ -139,28 +142,84 @@ series_begin(struct series *s, const struct policy *outer, struct value target)
 	return row_begin(s, &scenario, target);
 }
 
+/* Runs tick `i` of one object, and charges the test for it. */
 static enum err
-series_run(struct series *s, const struct policy *outer, const struct rego_host_call *call,
+run_tick(struct series *s, const struct rego_host_call *call, uint32_t i, struct value step,
     struct value *ret)
 {
-	struct value list = call->args[1], *results;
-	uint32_t i;
-	enum err e;
+	if (!call->spend(call, SERIES_FUEL + s->fuel))
+		return err_set(s->diag, ERR_LIMIT, "the test exceeded its evaluation limits");
+	s->fuel = 0;
+	s->tick.fuel_used = &s->fuel;
+	return series_tick(s, i, step, ret);
+}
 
-	if (list.len > PIPELINE_SERIES_MAX)
-		return err_set(s->diag, ERR_LIMIT, "the series has %u ticks; the limit is %d",
-		    list.len, PIPELINE_SERIES_MAX);
-	e = series_begin(s, outer, call->args[0]);
-	results = arena_array(s->results, list.len, sizeof(*results));
-	for (i = 0; e == OK && i < list.len; i++) {
-		if (!call->spend(call, SERIES_FUEL + s->fuel))
-			return err_set(s->diag, ERR_LIMIT,
-			    "the test exceeded its evaluation limits");
-		s->fuel = 0;
-		e = series_tick(s, i, list.items[i], &results[i]);
+/* Returns the step of target `k`. An `input` that is an array has one item for each target. */
+static struct value
+step_of_target(struct arena *arena, struct value step, size_t k)
+{
+	struct value inputs = wire_get(step, "input");
+
+	return inputs.tag != VALUE_ARRAY ?
+	    step :
+	    value_object_with(arena, step, value_string_c("input"), inputs.items[k]);
+}
+
+/* Runs tick `i` of `n` targets as the evaluator does: a trial finds their claims, and the real tick
+ * then has their allowances. */
+static enum err
+run_shared_tick(struct series *all, uint32_t n, const struct rego_host_call *call, uint32_t i,
+    struct value *ret)
+{
+	struct budget_division division = { .arena = call->arena };
+	struct budget_member **members = arena_array(call->arena, n, sizeof(*members));
+	struct value *results = arena_array(call->arena, n, sizeof(*results));
+	const struct value step = call->args[1].items[i], inputs = wire_get(step, "input");
+	enum err e = OK;
+
+	if (inputs.tag == VALUE_ARRAY && inputs.len != n)
+		return series_fail(all, i, ".input: expected one input for each target");
+	for (uint32_t k = 0; e == OK && k < n; k++) {
+		struct series trial = all[k];
+
+		trial.tick.allowance.known = false;
+		e = run_tick(&trial, call, i, step_of_target(call->arena, step, k), &results[k]);
+		all[k].fuel = trial.fuel;
+		members[k] = budget_division_add(&division, trial.target.key, &trial.claim);
 	}
 	if (e == OK)
-		*ret = value_array(results, list.len);
+		budget_division_run(&division);
+	for (uint32_t k = 0; e == OK && k < n; k++) {
+		all[k].tick.allowance = members[k] != NULL ?
+		    members[k]->allowance :
+		    (struct row_allowance){ .known = false };
+		e = run_tick(&all[k], call, i, step_of_target(call->arena, step, k), &results[k]);
+	}
+	*ret = value_array(results, n);
+	return e;
+}
+
+static enum err
+run_series(struct series *all, uint32_t n, const struct policy *outer,
+    const struct rego_host_call *call, struct value *ret)
+{
+	const struct value targets = call->args[0], steps = call->args[1];
+	const bool is_list = targets.tag == VALUE_ARRAY;
+	struct value *results = arena_array(call->arena, steps.len, sizeof(*results));
+	enum err e = OK;
+
+	for (uint32_t k = 0; e == OK && k < n; k++) {
+		all[k].number = is_list ? k + 1 : 0;
+		e = series_begin(&all[k], outer, is_list ? targets.items[k] : targets);
+		if (e == OK && is_list && all[k].kind != ROW_TARGET)
+			e = err_set(all->diag, ERR_INVAL,
+			    "target[%u]: a list can only have targets", k);
+	}
+	for (uint32_t i = 0; e == OK && i < steps.len; i++)
+		e = is_list ? run_shared_tick(all, n, call, i, &results[i]) :
+			      run_tick(all, call, i, steps.items[i], &results[i]);
+	if (e == OK)
+		*ret = value_array(results, steps.len);
 	return e;
 }
 
@@ -168,20 +227,36 @@ static enum err
 run(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag *diag)
 {
 	const struct pipeline_tester *tester = ctx;
-	struct series s = {
-		.results = call->arena, .layer = *tester->layer, .arena = arena_new(), .diag = diag
-	};
+	const uint32_t n = call->args[0].tag == VALUE_ARRAY ? call->args[0].len : 1;
+	struct arena *scratch;
+	struct series *all;
 	enum err e;
 
-	s.layer.info.data = call->data;
-	s.tick = tick_init(NULL, 0, 0, NULL);
-	s.tick.cancel = call->cancel;
-	s.tick.fuel_used = &s.fuel;
-	e = series_run(&s, tester->outer, call, ret);
-	if (s.owns_queries)
-		layer_free_queries(&s.layer);
-	layer_free_settings(&s.layer);
-	arena_free(s.arena);
+	if (n == 0 || n > TARGETS_MAX)
+		return err_set(diag, ERR_LIMIT, "the list has %u targets; it needs 1 to %d", n,
+		    TARGETS_MAX);
+	if (call->args[1].len > PIPELINE_SERIES_MAX)
+		return err_set(diag, ERR_LIMIT, "the series has %u ticks; the limit is %d",
+		    call->args[1].len, PIPELINE_SERIES_MAX);
+	scratch = arena_new();
+	all = mem_alloc(n * sizeof(*all));
+	for (struct series *s = all; s < all + n; s++) {
+		*s = (struct series){ .results = call->arena,
+			.layer = *tester->layer,
+			.arena = scratch,
+			.diag = diag };
+		s->layer.info.data = call->data;
+		s->tick = tick_init(NULL, 0, 0, NULL);
+		s->tick.cancel = call->cancel;
+	}
+	e = run_series(all, n, tester->outer, call, ret);
+	for (struct series *s = all; s < all + n; s++) {
+		if (s->owns_queries)
+			layer_free_queries(&s->layer);
+		layer_free_settings(&s->layer);
+	}
+	mem_free(all);
+	arena_free(scratch);
 	return e;
 }
 

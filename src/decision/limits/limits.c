@@ -9,7 +9,7 @@
  *   bounds     2 to 40                 10
  *
  * Only this file applies a limit. The other files of the folder find their values, and store them
- * in the guards' input: bounds.c, rule_limits.c, scale_in_freeze.c and group_budget.c.
+ * in the guards' input: bounds.c, rule_limits.c, scale_in_freeze.c and budget_limit.c.
  *
  * A ceiling removes only Regent's own replicas. Regent never exceeds a ceiling by its own choice,
  * so a count that has risen above one between two ticks is a person's. The ceiling then only
@@ -72,8 +72,7 @@ own_max(const struct scale_input *in, const struct scale_memory *m)
 	return m->has_own_max ? MAX(m->own_max, min) : in->scheduled.usual_max;
 }
 
-/* Returns false if someone else has raised the current count above a ceiling. */
-static bool
+bool
 limits_is_own_count(const struct scale_input *in, const struct scale_memory *m)
 {
 	return in->desired <= own_max(in, m);
@@ -190,9 +189,8 @@ add_override(const struct scale_input *in, struct scale_limits *limits)
 
 /* Limits from rules */
 
-/* Returns the sizes that a rule allows, if all replicas are Regent's own. */
-static struct size_range
-rule_range(const struct scale_input *in, const struct scale_rule *rule)
+struct size_range
+limits_rule_range(const struct scale_input *in, const struct scale_rule *rule)
 {
 	uint32_t last_replica = in->settings->scale_to_zero ? 0 : 1;
 
@@ -216,8 +214,8 @@ add_rules(const struct guard_ctx *g, struct scale_limits *limits)
 	const struct scale_input *in = g->input;
 
 	for (const struct scale_rule *rule = in->rules; rule < in->rules + in->n_rules; rule++) {
-		struct scale_limit limit = { rule->source, rule_range(in, rule), rule->reason,
-			rule };
+		struct scale_limit limit = { rule->source, limits_rule_range(in, rule),
+			rule->reason, rule };
 
 		if (!limits_is_own_count(in, g->memory))
 			limit.range.high = MAX(limit.range.high, in->desired);
@@ -232,7 +230,7 @@ uint32_t
 scale_within_rules(const struct scale_input *in, uint32_t n)
 {
 	for (size_t i = 0; i < in->n_rules; i++)
-		n = size_range_clamp(rule_range(in, &in->rules[i]), n);
+		n = size_range_clamp(limits_rule_range(in, &in->rules[i]), n);
 	return n;
 }
 
@@ -274,10 +272,11 @@ limits_collect(const struct guard_ctx *g, struct scale_limits *limits)
 	    in->min_reason != NULL ? in->min_reason : "the minimum");
 	add_ceiling(limits, SCALE_LIMIT_BOUNDS, in->max,
 	    in->max_reason != NULL ? in->max_reason : "the maximum");
-	/* The group overrules floors and holds, because a target of higher priority may be waiting
-	 * for the capacity. */
-	if (in->group != NULL)
-		add_ceiling(limits, SCALE_LIMIT_GROUP, MAX(in->allowance, in->min), in->group);
+	/* This limit is already at least the floors that its budget respects. */
+	if (in->budget.reason != NULL)
+		add(limits,
+		    (struct scale_limit){ SCALE_LIMIT_BUDGET, { 0, in->budget.replicas },
+			in->budget.reason, &in->budget });
 	if (in->override != NULL)
 		add_override(in, limits);
 }
@@ -312,6 +311,10 @@ limits_apply(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 		const struct scale_limit *limit = &limits.items[i];
 		uint32_t before = g->n;
 
+		if (limit->source != SCALE_LIMIT_BUDGET)
+			d->without_budgets = size_range_clamp(limit->range, before);
+		else if (before <= limit->range.high)
+			continue; /* The other members may change this limit at any time. */
 		highest = size_range_clamp(limit->range, highest);
 		g->n = size_range_clamp(limit->range, g->n);
 		if (g->n == before && !explains_count(g->input, limit, g->n))
@@ -339,7 +342,7 @@ is_temporary(enum scale_limit_source source)
 	case SCALE_LIMIT_FREEZE:
 	case SCALE_LIMIT_MISSING_METRIC:
 	case SCALE_LIMIT_ENDED_FLOOR:
-	case SCALE_LIMIT_GROUP:
+	case SCALE_LIMIT_BUDGET:
 	case SCALE_LIMIT_OVERRIDE:
 		return true;
 	default:

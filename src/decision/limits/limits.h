@@ -17,6 +17,10 @@ uint32_t limits_apply_lasting(const struct guard_ctx *g);
 uint32_t limits_highest_count(const struct scale_input *in);
 /* Returns the floor of the rules or of a rollback, as far as no ceiling overrules it, or 0. */
 uint32_t limits_stated_floor(const struct scale_input *in);
+/* Returns the sizes that a rule allows, if all replicas are Regent's own. */
+struct size_range limits_rule_range(const struct scale_input *in, const struct scale_rule *rule);
+/* Returns false if someone else has raised the current count above a ceiling. */
+bool limits_is_own_count(const struct scale_input *in, const struct scale_memory *memory);
 
 /* The bounds (bounds.c) */
 
@@ -37,15 +41,19 @@ void target_read_override(struct target_ctx *target);
 void target_set_rule_limits(struct target_ctx *target);
 /* Sets the effect that each matching rule has had on `decision`. */
 void target_record_effects(struct target_ctx *target, const struct scale_decision *decision);
+/* Returns true if a user has just changed the target, and it no longer expects the metric. */
+bool target_metric_was_removed(const struct target_ctx *target, struct str name);
 
-/* Groups (group_budget.c) */
+/* Budgets (budget_limit.c) */
 
-/* Returns the claim of a target whose guards arrived at `wanted` replicas. */
-struct group_claim target_group_claim(const struct target_ctx *target, uint32_t wanted);
-/* Passes the tick's allowance, if there is one, to the guards. */
-void target_apply_allowance(struct target_ctx *target);
-/* Encodes `allowance`. Returns undefined if it is not known. */
-struct value allowance_value(struct arena *arena, const struct row_allowance *allowance);
+/* Begins the target's claim, and gives the guards the limit of its budgets and of the tick's
+ * allowance. Call it just before scale_decide(). */
+void target_set_budget_limit(struct target_ctx *target);
+/* Adds to the claim what the target wants. */
+void target_complete_claim(struct target_ctx *target, const struct scale_decision *decision);
+/* Encodes the claim as it stands once `decision` is committed, or returns undefined. */
+struct value target_stored_claim(const struct target_ctx *target,
+    const struct scale_decision *decision);
 
 /* Circuits that affect a target (scale_in_freeze.c) */
 

@@ -36,6 +36,7 @@ package_id(const struct rule_origin *origin)
 struct doubts {
 	/* Each hold precedes the limits of its level. Its reason is NULL if there is none. */
 	struct scale_rule holds[SCOPE_LEVELS];
+	int n_levels; /* As `n_doubtful_levels` in struct target_ctx. */
 };
 
 static void
@@ -44,6 +45,7 @@ add_doubt(const struct target_ctx *d, struct doubts *doubts, enum scale_limit_so
 {
 	struct scale_rule *hold = &doubts->holds[MIN(origin->level, d->memory->overruled.level)];
 
+	doubts->n_levels = MAX(doubts->n_levels, (int)origin->level + 1);
 	if (hold->reason == NULL)
 		*hold = (struct scale_rule){ .source = source,
 			.reason = arena_printf(d->object.arena, ORIGIN_FMT ": %s",
@@ -88,9 +90,8 @@ watch_present(const struct target_ctx *d, const struct rule_metrics *metrics,
 	}
 }
 
-/* Returns true if a user has just changed the target, and it no longer expects the metric. */
-static bool
-was_removed(const struct target_ctx *d, struct str name)
+bool
+target_metric_was_removed(const struct target_ctx *d, struct str name)
 {
 	return d->object.changed->known &&
 	    d->object.changed->time > d->in.tick_ns - RECENT_EDIT_TICKS * d->in.period_ns &&
@@ -105,7 +106,8 @@ check_metrics(const struct target_ctx *d, const struct rule *rule, struct watche
 {
 	for (size_t i = 0; i < rule->metrics.names.n; i++) {
 		struct str name = rule->metrics.names.items[i];
-		bool was_in_use = is_watched(&d->memory->watched, name) && !was_removed(d, name);
+		bool was_in_use = is_watched(&d->memory->watched, name) &&
+		    !target_metric_was_removed(d, name);
 		const char *gap;
 
 		if (!was_in_use && !is_watched(now, name))
@@ -294,6 +296,7 @@ target_set_rule_limits(struct target_ctx *d)
 	}
 	find_lost_metrics(d, &doubts);
 	hold_ended_floor(d, &doubts.holds[d->memory->overruled.level]);
+	d->n_doubtful_levels = doubts.n_levels;
 	d->in.n_rules = 0;
 	for (int level = 0; level < SCOPE_LEVELS; level++)
 		add_layer(d, &doubts.holds[level], (enum scope_level)level);

@@ -30,8 +30,6 @@ target_surge_obstacle(const struct target_ctx *d, bool is_gauge)
 		return "Remove the setting emulate";
 	if (s->windows != SCALE_WINDOWS_BOTH && s->windows != SCALE_WINDOWS_PANIC)
 		return "Remove the setting short_window_mode";
-	if (d->object.target->spec.group.known)
-		return "Replace its `group` with a `max` of its own";
 	/* The following ticks do not see all of a gauge's surge yet, so stabilization must keep the
 	 * count for a window. */
 	if (is_gauge && s->scale_down_stabilization_s < s->window_s)

@@ -54,6 +54,9 @@ enum { PIPELINE_SERIES_MAX = 10000 }; /* Ticks in one series. */
  * time, history and the parts of the key are filled in. Each tick returns
  * {"proposed", "desired", "trace"}.
  *
+ * `target` can also be an array of targets, which then share their budgets. The "input" of a
+ * tick is one for all or an array with one for each, and the tick returns an array of results.
+ *
  * With "kind": "circuit", each tick returns:
  *
  *   proposed    whether the policy wants it open; null without a verdict

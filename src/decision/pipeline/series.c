@@ -4,6 +4,7 @@
 
 #include "base/typo_suggest.h"
 #include "decision/evidence/unreported_load.h"
+#include "decision/limits/limits.h"
 
 /* Parsing one tick's input */
 
@@ -161,6 +162,7 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value inpu
 	if (in->observed_known && in->observed >= SCALE_REPLICAS_MAX)
 		return series_fail(s, i,
 		    ".input.current_replicas: expected a replica count or null");
+	in->existing = in->observed_known ? in->observed : 0;
 	in->ready_known = in->observed_known && value_defined(d->parsed.ready_replicas);
 	in->ready = replicas_read(d->parsed.ready_replicas);
 	if (in->ready_known && in->ready > in->observed)
@@ -203,11 +205,14 @@ target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 		return err_set(s->diag, ERR_INVAL, SERIES_BAD_KEY, "target");
 	object_scale_settings(&d.object, &d.settings);
 	target_begin(&d, s->desired);
+	d.before.claim = s->stored_claim;
 	e = input_read(s, i, &d, input);
 	if (e == OK) {
 		target_decide(&d, &decision);
 		*ret = build_result(s, &d, &decision);
 		s->desired = decision.desired;
+		s->claim = budget_claim_copy(s->results, &d.claim);
+		s->stored_claim = value_copy(s->results, target_stored_claim(&d, &decision));
 	}
 	object_fini(&d.object);
 	return e;

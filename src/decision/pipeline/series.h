@@ -24,6 +24,7 @@ struct series {
 	bool owns_queries; /* The test has named an entry point, whose queries must be freed. */
 	bool has_outer_layers; /* A test runs under the real bundles of outer scopes. */
 	struct tick tick;
+	unsigned number; /* From 1 among several targets; otherwise 0. */
 	enum row_object kind;
 	const char *kind_name; /* `kind` as text. */
 	struct row_target target; /* `kind` selects `target` or `circuit`. */
@@ -31,6 +32,8 @@ struct series {
 	/* State of a target. */
 	struct scale_memory memory;
 	uint32_t desired;
+	struct budget_claim claim; /* At the latest tick. */
+	struct value stored_claim; /* As a row would have it after that tick. */
 	bool converging; /* At the previous tick. */
 	int64_t since_ns; /* When the observed count was reached; 0 = long ago. */
 	struct series_rate rates[SERIES_RATES_MAX]; /* Oldest first. */

@@ -171,7 +171,7 @@ check_unused_elsewhere(struct bundle_check *c, const struct definition *d)
 	} else if (kind != NULL && (head->contains || head->ref->list.n > 1)) {
 		bool is_common = kind == &rule_kinds[RULE_WARN] ||
 		    kind == &rule_kinds[RULE_EXEMPT] || kind == &rule_kinds[RULE_NEEDS] ||
-		    kind == &rule_kinds[RULE_SETTINGS];
+		    kind == &rule_kinds[RULE_SETTINGS] || kind == &rule_kinds[RULE_BUDGET];
 
 		if (!is_common || is_typo(root, "rules"))
 			analysis_refuse(a, no_effect(a, d, MOVE_HINT));
@@ -213,6 +213,8 @@ form_hint(struct analysis *a, const struct rule_kind_info *kind)
 {
 	if (kind == &rule_kinds[RULE_HEADROOM])
 		return "for 40% more than the load, write `headroom[\"a reason\"] := 1.4`";
+	if (kind == &rule_kinds[RULE_BUDGET])
+		return "write `budget[\"a reason\"] := {\"max\": 12} if ...`";
 	return arena_printf(a->arena, "write `%s%s if ...`", kind->name,
 	    kind->type == RULE_TYPE_NUMBERS ? "[\"a reason\"] := REPLICAS" :
 					      " contains \"a reason\"");
@@ -227,6 +229,8 @@ check_member(struct analysis *a, const struct definition *d, const struct rule_k
 
 	if (kind->type == RULE_TYPE_NUMBERS)
 		values = (struct domain){ TYPE_BIT(TYPE_NUMBER), kind->least, kind->most };
+	if (kind->type == RULE_TYPE_BUDGETS)
+		values = domain_from_types(TYPE_BIT(TYPE_OBJECT));
 	check_result(a, d, "the reason", &reasons, &reason, form_hint(a, kind));
 	check_result(a, d, "the value", &values, &value, form_hint(a, kind));
 	if (kind == &rule_kinds[RULE_AT_LEAST] && value.exceeds_size)
@@ -277,6 +281,8 @@ check_composable_result(struct analysis *a, const struct definition *d,
 
 	if (d == d->name->definitions.items[0])
 		check_conflicts(a, d->name);
+	if (kind->type == RULE_TYPE_BUDGETS)
+		check_budget(a, d);
 	if (kind->type == RULE_TYPE_REASONS)
 		forms.types |= TYPE_BIT(TYPE_SET);
 	if (parts > 1) {

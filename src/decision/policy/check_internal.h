@@ -5,6 +5,7 @@
  *   check_input.c    the fields of the input
  *   check_infer.c    follows values through rules and functions
  *   check_calls.c    judges comparisons and the arguments of built-in functions
+ *   check_budget.c   judges the fields of a budget
  *   check.c          judges the names and results of the rules that Regent evaluates */
 #pragma once
 
@@ -194,6 +195,11 @@ bool check_comparison(struct frame *f, const char *name, const struct fact *left
     const struct fact *right);
 /* Checks that `item` can equal each member of `collection`, if that is a constant. */
 void check_membership(struct frame *f, const struct fact *item, const struct fact *collection);
+
+/* check_budget.c */
+
+/* Checks the fields in the head of a definition of `budget`. */
+void check_budget(struct analysis *a, const struct definition *definition);
 
 /* call_settings_check.c */
 

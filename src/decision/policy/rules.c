@@ -15,6 +15,7 @@ struct member {
 	const struct rule *rule;
 	struct str reason;
 	double value;
+	struct budget_terms budget;
 };
 
 struct package_run { /* The evaluation of one package for one object. */
@@ -60,6 +61,8 @@ fail_result(struct package_run *run, const struct rule *rule, const char *result
 	if (kind->type == RULE_TYPE_NUMBERS)
 		form = arena_printf(run->scratch, "[\"a reason\"] := a number from %g to %g",
 		    kind->least, kind->most);
+	if (kind->type == RULE_TYPE_BUDGETS)
+		form = "[\"a reason\"] := {\"max\": N, \"weight\": N, \"priority\": N}";
 	fail(run, rule, ERR_INVAL,
 	    arena_printf(run->scratch, "%s has %s; expected %s%s", kind->name, result, kind->name,
 		form));
@@ -82,6 +85,25 @@ is_usable(enum rule_kind kind, double value)
 	return kind == RULE_AT_MOST || value <= rule_kinds[kind].most;
 }
 
+/* A reason identifies its budget, so it must not be cut. A target of weight 0 uses nothing, and is
+ * no member. */
+static void
+add_budget(struct package_run *run, struct member member, struct value value)
+{
+	struct diag cause = { 0 };
+	bool is_negative;
+
+	if (member.reason.len > RULE_REASON_MAX) {
+		fail_result(run, member.rule,
+		    arena_printf(run->scratch, "a reason of more than %d bytes", RULE_REASON_MAX));
+	} else if (budget_terms_parse(value, &member.budget, &is_negative, &cause) != OK) {
+		fail_result(run, member.rule, cause.text);
+	} else if (member.budget.weight != 0) {
+		member.value = is_negative ? -1 : (double)member.budget.max / BUDGET_UNIT;
+		avec_push(run->scratch, &run->members, member);
+	}
+}
+
 /* `value` is true for a member of a set. */
 static void
 add_member(struct package_run *run, const struct rule *rule, struct value key, struct value value)
@@ -97,6 +119,10 @@ add_member(struct package_run *run, const struct rule *rule, struct value key, s
 	/* A whole document also has the members of other definitions. */
 	if (rule->reason.len != 0 && !str_eq(rule->reason, member.reason))
 		return;
+	if (rule->kind == RULE_BUDGET) {
+		add_budget(run, member, value);
+		return;
+	}
 	if (has_numbers ? !value_is_number(value) : !value_is_bool(value)) {
 		fail_type(run, rule, "a value", value);
 		return;
@@ -261,6 +287,12 @@ remove_duplicates(struct package_run *run)
 				rule_kinds[next->rule->kind].name,
 				reason_text(run->scratch, next->reason),
 				MIN(last->value, next->value), MAX(last->value, next->value)));
+		else if (last->budget.weight != next->budget.weight ||
+		    last->budget.priority != next->budget.priority)
+			fail(run, next->rule, ERR_EVAL,
+			    arena_printf(run->scratch,
+				"budget[\"%s\"] has two weights or priorities for one target",
+				reason_text(run->scratch, next->reason)));
 	}
 	run->members.n = n;
 }
@@ -286,7 +318,7 @@ round_value(enum rule_kind kind, double value)
 {
 	if (kind == RULE_AT_MOST)
 		value = floor(value + ROUNDING_ERROR);
-	else if (kind != RULE_HEADROOM)
+	else if (kind != RULE_HEADROOM && kind != RULE_BUDGET)
 		value = ceil(value - ROUNDING_ERROR);
 	return value <= rule_kinds[kind].least ? rule_kinds[kind].least :
 						 MIN(value, rule_kinds[kind].most);
@@ -304,16 +336,40 @@ add_matches(struct package_run *run, const struct rule_set *set, struct rule_res
 			.origin = rule->origin,
 			.rule = (size_t)(rule - set->rules.items),
 			.value = round_value(rule->kind, members[i].value),
+			.budget = members[i].budget,
 			.settings = rule->kind == RULE_SETTINGS ? run->settings : VALUE_UNDEF,
 			.is_negative = members[i].value < 0 };
 
-		if (i >= RULE_REASONS_MAX && members[i - RULE_REASONS_MAX].rule == rule) {
+		if (rule->kind != RULE_BUDGET && i >= RULE_REASONS_MAX &&
+		    members[i - RULE_REASONS_MAX].rule == rule) {
 			vec_last(&results->matches).n_omitted++;
 			continue;
 		}
 		match.reason = reason_text(run->arena, members[i].reason);
 		avec_push(run->arena, &results->matches, match);
 	}
+}
+
+/* Fails the package if it takes the object's budgets in one layer beyond RULE_BUDGETS_MAX. */
+static void
+check_budget_count(struct package_run *run, const struct rule_results *results)
+{
+	const struct rule *last = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < run->members.n; i++)
+		if (run->members.items[i].rule->kind == RULE_BUDGET) {
+			last = run->members.items[i].rule;
+			n++;
+		}
+	for (size_t i = 0; last != NULL && i < results->matches.n; i++)
+		n += results->matches.items[i].kind == RULE_BUDGET &&
+		    results->matches.items[i].origin.level == last->origin.level;
+	if (last != NULL && n > RULE_BUDGETS_MAX)
+		fail(run, last, ERR_INVAL,
+		    arena_printf(run->scratch,
+			"the target would be in %zu budgets of one bundle; the limit is %d", n,
+			RULE_BUDGETS_MAX));
 }
 
 /* Evaluating packages */
@@ -350,6 +406,7 @@ evaluate_package(const struct rule_set *set, size_t first, const struct rule_req
 			evaluate_definition(&run, &rules[i]);
 	if (run.members.n > 1)
 		remove_duplicates(&run);
+	check_budget_count(&run, results);
 	if (run.failure.error != OK)
 		avec_push(arena, &results->failures, run.failure);
 	else if (run.members.n != 0)

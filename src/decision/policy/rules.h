@@ -21,6 +21,7 @@ enum {
 	RULES_MAX = 4096, /* Definitions in one bundle. */
 	RULE_REASON_MAX = 120, /* Bytes of a reason. A longer one is cut, and ends in "...". */
 	RULE_REASONS_MAX = 4, /* Reasons of one definition for one object. The strictest stay. */
+	RULE_BUDGETS_MAX = 8, /* Budgets of one target in one layer. Its row stores them all. */
 	/* The packages of a region, or of "*", together get the fuel of this many evaluations,
 	 * which takes about two seconds. Those of a namespace get that of one, since other teams
 	 * wait for them. */
@@ -40,10 +41,16 @@ enum {
 };
 #define RULE_BIT(kind) (1u << (kind))
 #define RULE_HOLDS (RULE_BIT(RULE_NO_SCALE_IN) | RULE_BIT(RULE_NO_SCALE_OUT))
-#define RULE_LIMITS (RULE_HOLDS | RULE_BIT(RULE_AT_LEAST) | RULE_BIT(RULE_AT_MOST))
+#define RULE_LIMITS \
+	(RULE_HOLDS | RULE_BIT(RULE_AT_LEAST) | RULE_BIT(RULE_AT_MOST) | RULE_BIT(RULE_BUDGET))
 
 enum rule_objects { RULE_FOR_TARGETS = 1, RULE_FOR_CIRCUITS = 2, RULE_FOR_BOTH = 3 }; /* A mask. */
-enum rule_result_type { RULE_TYPE_NUMBERS, RULE_TYPE_REASONS, RULE_TYPE_SETTINGS };
+enum rule_result_type {
+	RULE_TYPE_NUMBERS,
+	RULE_TYPE_REASONS,
+	RULE_TYPE_SETTINGS,
+	RULE_TYPE_BUDGETS
+};
 
 struct rule_kind_info { /* A row of rule_kinds.def. */
 	const char *name;
@@ -151,12 +158,26 @@ enum rule_effect {
 	RULE_OVERRULED, /* The decision violates the rule. */
 };
 
+/* The amounts of budgets count in millionths, so that ten weights of 0.1 are exactly 1. */
+#define BUDGET_UNIT INT64_C(1000000)
+
+struct budget_terms { /* The value of a `budget` rule. */
+	int64_t max, weight; /* In BUDGET_UNIT. The weight is positive. */
+	int64_t priority;
+};
+
+/* Parses {max, weight, priority}. A negative `max` is read as 0, and *ret_is_negative is then set.
+ * A weight of 0 stays 0. Returns ERR_INVAL with a text such as "a value of type string". */
+MUST_CHECK enum err budget_terms_parse(struct value value, struct budget_terms *ret,
+    bool *ret_is_negative, struct diag *diag);
+
 struct rule_match {
 	enum rule_kind kind;
 	struct rule_origin origin;
 	size_t rule; /* The index of the definition in its rule_set. */
 	const char *reason; /* One line of at most RULE_REASON_MAX bytes. */
 	double value; /* Whole replicas, or the factor of `headroom`; 0 for a set of reasons. */
+	struct budget_terms budget; /* For `budget`, whose `value` is its maximum. */
 	struct value settings; /* For `settings`: those of its package, which are valid. */
 	bool is_negative; /* The rule gave a number below 0. */
 	unsigned n_omitted; /* In a definition's last match: its reasons beyond RULE_REASONS_MAX. */

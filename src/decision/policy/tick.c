@@ -81,6 +81,7 @@ tick_result_copy(struct tick_result *result, bool whole_input, struct arena *are
 		trace[i] = copy_text(result->trace[i], arena);
 	result->trace = trace;
 	result->rules = rule_results_copy(arena, &result->rules);
+	result->claim = budget_claim_copy(arena, &result->claim);
 	result->text = copy_text(result->text, arena);
 	result->settings_error = copy_text(result->settings_error, arena);
 	result->shedding_ineffective = copy_text(result->shedding_ineffective, arena);

@@ -1,6 +1,7 @@
 /* The inputs and the result of one tick, for targets and circuits alike. */
 #pragma once
 
+#include "decision/policy/budget_claim.h"
 #include "decision/policy/policy.h"
 
 struct pipeline_shadow;
@@ -65,7 +66,7 @@ struct tick {
 	unsigned ignored_rules; /* The RULE_BIT() of each kind that a stress test leaves out. */
 	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
-	struct row_allowance allowance; /* Known if the target's group limits it. */
+	struct row_allowance allowance; /* Known if the target gets less than it claims. */
 	bool store_baselines; /* Update the anomaly baselines, which simulations do not need. */
 	bool learn; /* Forecasters learn from this tick, rather than only predict. */
 	/* This is an event between ticks, and `tick_ns` is the current time. A trip can only open
@@ -95,15 +96,6 @@ enum tick_failure {
 
 /* Returns the static label value for `failure`. */
 const char *tick_failure_name(enum tick_failure failure);
-
-/* A target's claim on the budget of its group (limits/group_budget.h), in replicas. */
-struct group_claim {
-	bool known;
-	uint32_t floor; /* The group cannot reduce the target below this. */
-	uint32_t wanted; /* The count that the other guards allow. */
-	uint32_t held; /* Requested or existing before the tick. */
-	uint32_t excess; /* The part of `wanted` that someone else has added above `max`. */
-};
 
 /* What defines the needed capacity. The values are stored in rollups. */
 enum observe_goal {
@@ -135,7 +127,7 @@ struct platform_bounds { /* The platform's own limits on a size. All zeros is no
 	uint32_t max;
 };
 
-/* Returns true if the platform allows no replica, as for a group that is off at night. */
+/* Returns true if the platform allows no replica, as for a fleet that is off at night. */
 static inline bool
 platform_is_switched_off(const struct platform_bounds *platform)
 {
@@ -188,8 +180,11 @@ struct tick_result {
 	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
 	bool capped; /* One agent's report outweighed all others and was capped. */
 	const char *guard; /* The guard or limit that changed the count, or "". */
-	bool grouped; /* The target belongs to a group. */
-	struct group_claim claim;
+	struct budget_claim claim;
+	uint32_t without_budgets; /* The count if no budget limited it. */
+	/* The evaluator sets these two after it has divided the budgets. They describe a budget
+	 * that the target overdraws, and one whose members give different maximums, or are NULL. */
+	const char *overdraft, *budget_conflict;
 	bool frozen; /* An open circuit blocks scale-in. */
 	/* Descriptions of an anomaly and of a divergent candidate version, or NULL. */
 	const char *anomaly, *candidate_divergence;

@@ -187,7 +187,7 @@ stress_test(const struct stress_subject *subject, struct arena *arena, struct st
 		.key = str_from_c(arena_strndup(arena, ref.key.p, ref.key.len)) };
 	s.tick.scratch = arena_new();
 	/* A hold is meant to keep a size, and would hide what a version does after it. */
-	s.tick.ignored_rules = RULE_HOLDS | RULE_BIT(RULE_WARN);
+	s.tick.ignored_rules = RULE_HOLDS | RULE_BIT(RULE_BUDGET) | RULE_BIT(RULE_WARN);
 	s.tick.cancel = subject->tick->cancel;
 	s.tick.fuel_used = &ret->fuel;
 	if (!prepare_object(&s))

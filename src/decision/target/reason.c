@@ -125,6 +125,9 @@ add_limit_of_rule(const struct scale_step *step, struct buf *text)
 	add_rule(rule->match, text);
 	if (rule->source == SCALE_LIMIT_AT_LEAST)
 		buf_printf(text, " asks for at least %u", rule->replicas);
+	else if (rule->source == SCALE_LIMIT_BUDGET)
+		buf_printf(text, " has a budget of %.15g, with room for %u", rule->match->value,
+		    rule->replicas);
 	else if (rule->source == SCALE_LIMIT_AT_MOST)
 		buf_printf(text, " allows at most %u%s", rule->replicas,
 		    step->count > rule->replicas ? ", so no replica is added" : "");

@@ -108,10 +108,12 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	if (in->emulate != SCALE_EMULATE_OFF)
 		target_emulate_hpa(d);
 	target_size_propose(d);
+	target_set_budget_limit(d);
 	scale_decide(object->arena, in, d->memory, ret);
 	target_record_effects(d, ret);
 	if (is_delay_intended(d))
 		ret->stuck = false;
+	target_complete_claim(d, ret);
 	target_size_end(d, ret);
 }
 
@@ -162,7 +164,6 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	if (object->override != NULL)
 		target_read_override(d);
 	in->freeze_in = freeze_find(object, &d->settings, &d->open_circuit);
-	target_apply_allowance(d);
 	target_read_samples(d, observed);
 	target_find_delay(d);
 	size_history_record(&d->memory->sizes, in);
@@ -239,6 +240,7 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .correction_time = correction_ns != 0 ? value_int(correction_ns) : VALUE_UNDEF,
 	    .corrected_from = d->correction.time_ns != 0 ? value_int(d->correction.from) :
 							   VALUE_UNDEF,
+	    .claim = target_stored_claim(d, decision),
 	    .allowance = allowance_value(d->object.arena, &d->object.tick->allowance),
 	    .anomaly = optional_text(d->anomaly),
 	    .candidate_divergence = optional_text(d->candidate_divergence),
@@ -454,8 +456,8 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 	ret->piles_up = d.piles_up;
 	ret->has_failed_trial = trial_has_failed(&memory.trial) && memory.trial.healthy_ns == 0;
 	ret->guard = decision.cause;
-	ret->grouped = target.spec.group.known;
-	ret->claim = target_group_claim(&d, decision.desired);
+	ret->claim = d.claim;
+	ret->without_budgets = decision.without_budgets;
 	ret->compared = decision.compared;
 	ret->agreement = decision.agreement;
 	if (target.spec.mode == ROW_OBSERVE)

@@ -71,7 +71,8 @@ struct pipeline_version_result {
 	uint32_t settled; /* The count once their delays have passed. */
 	/* That count without the holds of rules, and without their floors and ceilings too. */
 	uint32_t without_holds, without_limits;
-	struct rule_results rules; /* As in struct tick_result. */
+	struct rule_results rules; /* These two are as in struct tick_result. */
+	struct budget_claim claim;
 };
 
 /* A candidate version that is evaluated on the same input as the active one.

@@ -425,6 +425,12 @@ paused_by_spec(struct apply *a, const struct object *o)
 	    STR_FMT " is paused in its spec: change or remove paused there", STR_ARG(o->text));
 }
 
+static struct value
+author_level(uint64_t level)
+{
+	return level == 0 ? VALUE_NIL : value_int((int64_t)MIN(level, (uint64_t)LEVEL_GLOBAL));
+}
+
 enum err
 apply_put_target(struct apply *a, const struct state_command *c, struct value *ret)
 {
@@ -459,6 +465,7 @@ apply_put_target(struct apply *a, const struct state_command *c, struct value *r
 		.status = status_for_spec(a, &o.target, &spec, args.approved),
 		.namespace_assigned = assigned_by(&o.target, &spec,
 		    args.yield_name.tag == VALUE_TRUE),
+		.author_level = author_level(args.author_level),
 		.override = override_for_spec(a, &o.target, &spec, desired),
 		.lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
 		.last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
@@ -516,6 +523,7 @@ apply_override_target(struct apply *a, const struct state_command *c, struct val
 		set ? ROW_OVERRIDE_SET : ROW_OVERRIDE_PAUSE));
 	e = object_put(a, &o, ROW_TARGET,
 	    ROW_REWRITE(a->arena, o.row, target, .override = hold,
+		.author_level = author_level(args.author_level),
 		.desired = wire_u64(a->arena, replicas), .changed = changed_by(a)));
 	if (e == OK)
 		e = override_result(a, o.text, ret);
@@ -705,6 +713,7 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 	    ROW_REWRITE(a->arena, o->row, target,
 		.managed_by = manager_or_none(saved.managed_by.raw), .spec = saved.spec.raw,
 		.qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
+		.author_level = author_level(saved.author_level),
 		.namespace_assigned = saved.namespace_assigned ? value_bool(true) : VALUE_NIL,
 		.desired = desired, .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
 		.last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,

@@ -141,30 +141,6 @@ spec:
                     type: string
                     description: unit of the durations
                     enum: [s, ms, us, ns]
-              group:
-                type: object
-                description: budget shared with other targets of the namespace
-                properties:
-                  name:
-                    type: string
-                    description: "name of the group within the target's namespace"
-                    pattern: '^[-A-Za-z0-9_.]{1,63}$'
-                  max:
-                    type: integer
-                    description: 'maximum of the group, in units of weight'
-                    maximum: 2147483647
-                    minimum: 1
-                  priority:
-                    type: integer
-                    description: a higher priority takes capacity from a lower one
-                    maximum: 2147483647
-                    minimum: -2147483648
-                  weight:
-                    type: integer
-                    description: 'units that one replica uses (default: 1)'
-                    maximum: 1000000
-                    minimum: 1
-                required: [name, max]
               histogram:
                 type: string
                 description: 'Prometheus histogram or timer of request durations, as NAME{LABELS}; it supplies the rate, the errors and the latency'

@@ -1,0 +1,45 @@
+/* Finds what a spec or an override would do to the budgets of its target.
+ *
+ * Under a budget of 12, in which the other members have 8 replicas:
+ *
+ *   the edit    by a team          with the role for the budget's scope
+ *   min: 4      passes             passes
+ *   min: 6      is a conflict      passes, and the others give up 2
+ *   min: 11     is a conflict      needs an approval, because another member would collapse */
+#pragma once
+
+#include "decision/limits/budget_division.h"
+#include "storage/state/state.h"
+
+struct budget_peer {
+	struct str key;
+	struct budget_claim claim;
+	/* Defined if the target has changed since its last tick, so that `claim` may be outdated. */
+	struct value row;
+};
+
+struct budget_peers { /* All zeros is empty. */
+	VEC(struct budget_peer) list;
+};
+
+struct budget_edit {
+	struct str key;
+	struct budget_claim before, after;
+	const struct rule_results *rules; /* that gave `after`; may be NULL */
+	enum scope_level level; /* of the budgets to check */
+	bool has_role; /* for that level */
+};
+
+/* Reads, into `arena`, the targets of the namespace or the region `scope` that may be in a budget,
+ * except for `key`. */
+MUST_CHECK enum err budget_peers_read(struct state_view *view, struct scope scope, struct str key,
+    struct arena *arena, struct budget_peers *ret, struct diag *diag);
+
+/* Returns `claim` as it is under an override to `replicas`, in `arena`. */
+struct budget_claim budget_claim_overridden(struct arena *arena, const struct budget_claim *claim,
+    uint32_t replicas);
+
+/* Returns one line about the conflict that the edit creates or worsens, in `arena`, or NULL. It
+ * names another member only if the user has the role. */
+const char *budget_conflict_find(const struct budget_edit *edit, const struct budget_peers *peers,
+    struct arena *arena);

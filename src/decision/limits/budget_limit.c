@@ -1,0 +1,346 @@
+/* Turns the `budget` rules that match a target into its claim, and its allowance into a limit.
+ *
+ * Missing data must neither free a member from its budget nor remove a replica. A member whose
+ * package fails, or whose rule loses a metric, therefore keeps its last terms and its size. */
+#include "decision/evidence/evidence.h"
+#include "decision/limits/limits.h"
+
+/* Memberships */
+
+static bool
+has_failed(const struct target_ctx *d, const struct budget_membership *m)
+{
+	const struct policy_layer *layer = policy_layer(d->object.tick->active.policy, m->level);
+
+	for (size_t i = 0; i < d->rules.failures.n; i++) {
+		const struct rule_origin *origin = &d->rules.failures.items[i].origin;
+
+		if (origin->level == m->level && str_eq_c(m->package, origin->package))
+			return true;
+	}
+	return layer != NULL && layer->error != NULL;
+}
+
+static bool
+may_define(const struct rule *rule, const struct budget_membership *m)
+{
+	return rule->kind == RULE_BUDGET && rule->origin.level == m->level &&
+	    str_eq_c(m->package, rule->origin.package) &&
+	    (rule->reason.len == 0 || str_eq(rule->reason, m->reason));
+}
+
+/* Returns true if a rule that can give the membership reads a metric that has a gap. */
+static bool
+lacks_metric(const struct target_ctx *d, const struct budget_membership *m)
+{
+	const struct rule_set *set = policy_rule_set(d->object.tick->active.policy);
+
+	for (size_t i = 0; i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		for (size_t k = 0; k < rule->metrics.names.n && may_define(rule, m); k++) {
+			struct str name = rule->metrics.names.items[k];
+
+			if (!target_metric_was_removed(d, name) &&
+			    target_metric_gap(d, name) != NULL)
+				return true;
+		}
+	}
+	return false;
+}
+
+static struct budget_membership
+membership_of_match(const struct target_ctx *d, const struct budget_claim *previous,
+    const struct rule_match *match)
+{
+	struct budget_membership m = { .level = match->origin.level,
+		.package = str_from_c(match->origin.package),
+		.reason = str_from_c(match->reason),
+		.terms = match->budget };
+	const struct budget_membership *before;
+
+	if (target_rule_gap(d, match) == NULL)
+		return m;
+	before = budget_claim_find(previous, &m);
+	m.source = ROW_TERMS_PARTIAL;
+	if (before != NULL && before->source != ROW_TERMS_PARTIAL && lacks_metric(d, before)) {
+		m.source = ROW_TERMS_KEPT;
+		m.terms = before->terms;
+	}
+	return m;
+}
+
+/* Adds the memberships of one layer: those that its rules give now, and those that they can neither
+ * confirm nor end. */
+static void
+add_memberships(struct target_ctx *d, const struct budget_claim *previous, enum scope_level level)
+{
+	struct budget_claim *claim = &d->claim;
+	size_t first = claim->n_memberships;
+
+	for (size_t i = 0; i < d->rules.matches.n; i++) {
+		const struct rule_match *match = &d->rules.matches.items[i];
+
+		if (match->kind == RULE_BUDGET && match->origin.level == level)
+			claim->memberships[claim->n_memberships++] = membership_of_match(d,
+			    previous, match);
+	}
+	for (size_t i = 0; i < previous->n_memberships; i++) {
+		struct budget_membership m = previous->memberships[i];
+
+		if (m.level != level || budget_claim_find(claim, &m) != NULL ||
+		    claim->n_memberships - first >= RULE_BUDGETS_MAX)
+			continue;
+		if (has_failed(d, &m) || (m.source != ROW_TERMS_PARTIAL && lacks_metric(d, &m))) {
+			m.source = ROW_TERMS_KEPT;
+			claim->memberships[claim->n_memberships++] = m;
+		}
+	}
+}
+
+/* Sizes */
+
+static void
+read_sizes(struct target_ctx *d, const struct budget_claim *previous)
+{
+	const struct scale_input *in = &d->in;
+	struct budget_claim *claim = &d->claim;
+	uint32_t requested = in->requested_known ? in->requested : in->existing;
+	bool is_new = d->is_first_observation || row_size_is_placeholder(d->before.size) ||
+	    (d->object.changed->known && !d->object.decided->known);
+
+	claim->is_observed = in->observe;
+	claim->size = in->observe ? requested : in->desired;
+	claim->held = clamp_replicas((uint64_t)MAX(claim->size, MAX(in->existing, requested)) +
+	    d->stopping);
+	/* Replicas that no agent observes any more are lost with their node. A controller that has
+	 * only just started cannot tell that yet. */
+	if (!in->observed_known && !in->evidence.warm) {
+		claim->size = in->observe ? previous->size : claim->size;
+		claim->held = MAX(claim->held, previous->held);
+	}
+	claim->initial = is_new || previous->is_observed ? claim->size :
+							   MIN(previous->initial, claim->size);
+	/* A new budget finds the target running, which is not the target's doing. */
+	claim->granted = previous->n_memberships != 0 ? previous->granted :
+	    is_new				      ? 0 :
+							claim->size;
+}
+
+/* Returns true if the latest spec or override is from someone with the role for `level`. */
+static bool
+has_role(const struct target_ctx *d, enum scope_level level)
+{
+	return !d->object.changed->known || d->object.target->author_level >= (uint64_t)level;
+}
+
+/* A team's label, parameter or metric can make its target join a budget, or raise its weight. The
+ * budget has then granted only the amount that the target used before. */
+static void
+limit_granted(struct target_ctx *d, const struct budget_claim *previous,
+    const struct budget_membership *m)
+{
+	const struct budget_membership *before = budget_claim_find(previous, m);
+	const struct rule_match *match;
+	bool is_edited;
+	double replicas;
+
+	if (m->level == LEVEL_NAMESPACE ||
+	    (before != NULL && before->terms.weight >= m->terms.weight))
+		return;
+	match = budget_find_match(&d->rules, m);
+	is_edited = d->object.changed->time >= d->object.target->tick && !has_role(d, m->level);
+	if (!is_edited && (match == NULL || target_rule_metrics(d, match)->names.n == 0))
+		return;
+	replicas = before == NULL ?
+	    0 :
+	    (double)previous->granted * (double)before->terms.weight / (double)m->terms.weight;
+	d->claim.granted = MIN(d->claim.granted, (uint32_t)replicas);
+}
+
+/* Floors */
+
+/* Returns the replicas that a person has fixed or added, or with which the target began. */
+static uint32_t
+protected_size(const struct target_ctx *d)
+{
+	const struct scale_input *in = &d->in;
+
+	if (in->override != NULL)
+		return SCALE_REPLICAS_MAX;
+	/* A reduction of an unusable size would publish a count that no observation supports. */
+	if (in->observe || !limits_is_own_count(in, d->memory) || !row_size_is_usable(d->size))
+		return d->claim.size;
+	return d->claim.initial;
+}
+
+/* Returns the size that the spec or the override states. */
+static uint32_t
+stated_size(const struct target_ctx *d)
+{
+	uint64_t replicas = d->object.target->spec.replicas;
+
+	if (d->in.override != NULL)
+		return SCALE_REPLICAS_MAX;
+	return MAX(d->min,
+	    replicas == UINT64_MAX ? 0 : MIN(clamp_replicas(replicas), d->claim.initial));
+}
+
+static void
+set_floor(const struct target_ctx *d, struct budget_membership *m)
+{
+	const struct scale_input *in = &d->in;
+	uint32_t last_replica = MIN(d->claim.size, 1U), of_rules = 0;
+
+	for (size_t i = 0; i < in->n_rules; i++) {
+		const struct scale_rule *rule = &in->rules[i];
+
+		if (rule->match == NULL || rule->match->origin.level < m->level)
+			continue;
+		of_rules = size_range_clamp(limits_rule_range(in, rule), of_rules);
+		if (rule->source == SCALE_LIMIT_AT_LEAST && target_rule_gap(d, rule->match) == NULL)
+			m->approved = MAX(m->approved, rule->replicas);
+	}
+	m->approved = MIN(m->approved, of_rules);
+	m->floor = MAX(MAX(of_rules, in->min), MAX(last_replica, protected_size(d)));
+	/* A rule of this scope that cannot be evaluated may have been a floor. */
+	if (m->source != ROW_TERMS_CURRENT || (int)m->level < d->n_doubtful_levels)
+		m->floor = MAX(m->floor, d->claim.size);
+	if (m->level == LEVEL_NAMESPACE)
+		m->approved = m->floor;
+	else if (in->observe)
+		m->approved = 0;
+	else if (has_role(d, m->level))
+		m->approved = MAX(m->approved, stated_size(d));
+}
+
+/* The limit */
+
+/* Returns the most replicas that a budget allows, even if its other members need nothing. */
+static uint32_t
+own_ceiling(const struct target_ctx *d, const struct budget_membership *m)
+{
+	uint32_t ceiling = clamp_replicas((uint64_t)(m->terms.max / m->terms.weight));
+
+	/* A target at zero may need its first replica to get its metrics back. */
+	if (m->source == ROW_TERMS_KEPT)
+		ceiling = MIN(ceiling, MAX(d->claim.size, 1U));
+	return MAX(ceiling, m->floor);
+}
+
+/* Gives the guards the lower of the allowance and the lowest own ceiling. */
+static void
+set_limit(struct target_ctx *d)
+{
+	const struct row_allowance *allowance = &d->object.tick->allowance;
+	const struct budget_claim *claim = &d->claim;
+	const struct budget_membership *limiting = NULL;
+	uint32_t replicas = SCALE_REPLICAS_MAX;
+
+	for (size_t i = 0; i < claim->n_memberships; i++)
+		if (own_ceiling(d, &claim->memberships[i]) < replicas) {
+			limiting = &claim->memberships[i];
+			replicas = own_ceiling(d, limiting);
+		}
+	d->claim.wanted = replicas;
+	if (allowance->known && allowance->replicas < replicas &&
+	    allowance->budget < claim->n_memberships) {
+		limiting = &claim->memberships[allowance->budget];
+		replicas = MIN(MAX((uint32_t)allowance->replicas, limiting->floor), replicas);
+	}
+	if (limiting == NULL)
+		return;
+	d->in.budget = (struct scale_rule){ .source = SCALE_LIMIT_BUDGET, .replicas = replicas };
+	if (limiting->source == ROW_TERMS_KEPT) {
+		d->in.budget.reason = arena_printf(d->object.arena,
+		    "the rule of the budget %s fails or lacks a metric, so no replica is added",
+		    budget_text(d->object.arena, &d->rules, limiting));
+		return;
+	}
+	d->in.budget.match = budget_find_match(&d->rules, limiting);
+	d->in.budget.reason = rule_match_text(d->object.arena, d->in.budget.match);
+}
+
+void
+target_set_budget_limit(struct target_ctx *d)
+{
+	struct budget_claim previous = budget_claim_parse(d->object.arena, d->before.claim);
+	size_t capacity = previous.n_memberships;
+
+	d->claim = (struct budget_claim){ .known = true };
+	d->in.budget = (struct scale_rule){ .reason = NULL };
+	for (size_t i = 0; i < d->rules.matches.n; i++)
+		capacity += d->rules.matches.items[i].kind == RULE_BUDGET;
+	if (capacity == 0)
+		return;
+	d->claim.memberships = arena_array(d->object.arena, capacity,
+	    sizeof(*d->claim.memberships));
+	for (int level = LEVEL_GLOBAL; level >= LEVEL_NAMESPACE; level--)
+		add_memberships(d, &previous, (enum scope_level)level);
+	read_sizes(d, &previous);
+	for (size_t i = 0; i < d->claim.n_memberships; i++) {
+		limit_granted(d, &previous, &d->claim.memberships[i]);
+		set_floor(d, &d->claim.memberships[i]);
+	}
+	if (!d->claim.is_observed)
+		set_limit(d);
+}
+
+/* Completing the claim */
+
+/* Returns false if the target must not take replicas from a lower priority: it could not use them,
+ * or it wants them only because of an override or of missing data. */
+static bool
+may_preempt(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	const struct scale_step *raise = &decision->raise;
+
+	for (size_t i = 0; i < d->claim.n_memberships; i++)
+		if (d->claim.memberships[i].source != ROW_TERMS_CURRENT)
+			return false;
+	if (d->in.observe || d->in.override != NULL || decision->stuck)
+		return false;
+	if (raise->rule != NULL && raise->rule->match != NULL)
+		return target_rule_gap(d, raise->rule->match) == NULL;
+	return raise->name == NULL ||
+	    strcmp(raise->name, scale_limit_name(SCALE_LIMIT_FALLBACK)) != 0;
+}
+
+void
+target_complete_claim(struct target_ctx *d, const struct scale_decision *decision)
+{
+	struct budget_claim *claim = &d->claim;
+
+	if (claim->n_memberships == 0)
+		return;
+	if (claim->is_observed)
+		claim->wanted = claim->size;
+	else if (d->in.override != NULL)
+		claim->wanted = decision->desired;
+	else
+		claim->wanted = MIN(claim->wanted, decision->without_budgets);
+	claim->demand = may_preempt(d, decision) ? MIN(claim->wanted, d->max) : 0;
+	for (size_t i = 0; i < claim->n_memberships; i++) {
+		struct budget_membership *m = &claim->memberships[i];
+
+		m->floor = MIN(m->floor, claim->wanted);
+		m->approved = MIN(m->approved, m->floor);
+	}
+}
+
+struct value
+target_stored_claim(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	const struct row_allowance *allowance = &d->object.tick->allowance;
+	struct budget_claim claim = d->claim;
+
+	if (!claim.is_observed) {
+		claim.held += decision->desired - MIN(decision->desired, claim.size);
+		claim.size = decision->desired;
+	}
+	claim.granted = allowance->known ? (uint32_t)MIN(allowance->granted, (uint64_t)claim.size) :
+					   claim.size;
+	if (claim.granted >= MIN(claim.initial, claim.size))
+		claim.initial = 0;
+	return budget_claim_value(d->object.arena, &claim);
+}
