@@ -38,6 +38,8 @@ EXTRA_DIST += \
 	policies/rules/recovery_test.rego \
 	policies/rules/shed.rego \
 	policies/rules/shed_test.rego \
+	policies/rules/spare.rego \
+	policies/rules/spare_test.rego \
 	policies/rules/steps.rego \
 	policies/rules/steps_test.rego \
 	policies/rules/timeouts.rego \

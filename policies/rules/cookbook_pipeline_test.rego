@@ -88,3 +88,9 @@ test_trip_opens_its_circuit_and_others_keep_the_default if {
 	state({"errors": "strict"}) == "open"
 	state({}) == "half_open"
 }
+
+test_spare_replicas_follow_the_load_and_its_headroom if {
+	size({"parameters": {"spare": 2}}, 300, {}) == 32
+	size({"parameters": {"spare": 2}}, 10, {}) == 3
+	size({"parameters": {"spare": 2, "business_time_zone": "UTC"}}, 50, {}) == 9
+}

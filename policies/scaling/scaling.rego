@@ -372,12 +372,14 @@ cpu_surge_sizes contains max([2 * surge.ready_replicas, round_up(ratio * surge.r
 	surge := input.cpu_surge
 	some name, entry in entries
 	entry.resource == "cpu"
-	ratio := with_headroom(surge[name]) / cpu_goal(entry)
+	ratio := with_headroom(surge[name]) / average_goal(entry)
 	ratio > 1
 	not within_tolerance(ratio)
 }
 
-cpu_goal(entry) := entry.average if entry.average
+average_goal(entry) := entry.average if entry.average
+
+else := entry.value if entry.value
 
 else := entry.utilization / 100
 
@@ -390,14 +392,92 @@ may_have_enough if {
 	ready < utilization * current # Many replicas are still starting.
 }
 
-without_retries(name, replicas) := min([replicas, max([current, for_demand])]) if {
+demand(name) := max([offered(name) * success, object.get(input, ["arrivals", "least_demand"], 0)]) if {
 	name == "request_rate"
 	may_have_enough
 	success := (1 - metric("error_rate")) * (1 - rejected)
 	success < 0.99
-	demand := max([offered(name) * success, object.get(input, ["arrivals", "least_demand"], 0)])
-	for_demand := track(entries[name], with_headroom(demand))
+}
+
+without_retries(name, replicas) := min([replicas, max([current, for_demand])]) if {
+	load := demand(name)
+	for_demand := track(entries[name], with_headroom(load))
 } else := replicas
+
+# The size for the goals
+#
+# Rules read `size_for_goals` as input.need. It has no tolerance, holds or steps, because those
+# return the current size, and a rule that adds to that would add to its own result.
+
+size_for_goals := min([max(goal_sizes), 100000]) if {
+	has_goal
+	every name, _ in load_goals {
+		goal_replicas[name]
+	}
+	not lacks_calls
+}
+
+has_goal if input.spec.concurrency
+
+has_goal if input.spec.slo
+
+has_goal if count(entries) > 0
+
+lacks_calls if {
+	input.spec.concurrency
+	not calls_in_service
+}
+
+lacks_calls if holds.not_ready
+
+lacks_calls if holds.backlog
+
+goal_sizes contains replicas if {
+	not inactive
+	some replicas in goal_replicas
+}
+
+goal_sizes contains 0 if inactive
+
+goal_sizes contains round_up(with_headroom(calls_in_service) / (utilization * limit)) if self_tuning
+
+goal_sizes contains recommendations.surge
+
+goal_sizes contains 1 if {
+	has_backlog
+	limit
+}
+
+# The formula of the HPA multiplies the size by a ratio. That is the same at every size only if
+# the metric falls as replicas are added, which memory or the length of a queue need not do.
+load_goals[name] := entry if {
+	some name, entry in entries
+	states_load(entry)
+}
+
+states_load(entry) if {
+	entry.per_replica
+} else := entry.inverse if {
+	is_boolean(entry.inverse)
+} else if {
+	not entry.value
+	not entry.resource == "memory"
+}
+
+goal_replicas[name] := replicas_for_load(name, entry, offered(name)) if some name, entry in load_goals
+
+replicas_for_load(name, entry, value) := round_up(value / entry.per_replica) if entry.running
+
+else := round_up(with_headroom(min([value, demand(name)])) / entry.per_replica) if demand(name)
+
+else := round_up_total(with_headroom(forecast_load) / (admitted(name) * goal(entry))) if is_forecast(name, entry)
+
+else := round_up(with_headroom(value) / entry.per_replica) if entry.per_replica
+
+else := round_up_total((with_headroom(value) * ready) / average_goal(entry))
+
+# An average has six digits. Their rounding error must not add a replica at some sizes only.
+round_up_total(x) := round_up(x * 0.99998)
 
 # Reasons
 #

@@ -340,3 +340,57 @@ test_cause_of_a_cpu_surge_has_its_evidence if {
 	cause := scaling.cause with input as target({"metrics": [cpu]}, calm_cpu, cpu_surge(1, {}))
 	cause == "9 of 10 ready replicas are at 100% CPU with 2.9 times their usual traffic, so the next step is 20 replicas"
 }
+
+for_goals(spec, metrics, more) := n if n := scaling.size_for_goals with input as target(spec, metrics, more)
+
+test_size_for_goals_has_no_tolerance if {
+	for_goals({"metrics": [queue]}, {"queue_depth": 1050}, {}) == 11
+	for_goals({"metrics": [cpu]}, {"cpu_avg": 0.735}, {"hpa_replicas": {"cpu_avg": 10}}) == 11
+	for_goals({"metrics": [{"name": "sessions", "average": 10}]}, {"sessions": 10.5}, {}) == 11
+	for_goals(stated, calls, object.union(forecast, {"current_replicas": 6})) == 7
+}
+
+test_size_for_goals_counts_only_ready_replicas if {
+	for_goals({"metrics": [cpu]}, {"cpu_avg": 0.84}, {"ready_replicas": 5}) == 6
+	not for_goals({"metrics": [cpu]}, {"cpu_avg": 0.84}, {"ready_replicas": 0})
+	not for_goals(stated, calls, object.union(forecast, {"ready_replicas": 0}))
+}
+
+test_size_for_goals_has_the_forecast_and_the_headroom if {
+	rising := {"forecast": {"signal": "queue_depth", "load": 500, "provisioned": 800}}
+	for_goals({"metrics": [queue], "slo": slo}, {"queue_depth": 500}, rising) == 8
+	for_goals(stated, calls, object.union(forecast, {"forecast": {"provisioned": 180}})) == 13
+	for_goals(stated, calls, object.union(forecast, {"rules": {"headroom": 2, "needs": 30}})) == 13
+}
+
+test_size_for_goals_has_a_surge_but_no_step if {
+	for_goals(stated, calls, object.union(forecast, {"arrivals": {"rate": 420, "weighted_rate": 420}})) == 30
+	for_goals(stated, calls, with_capacity({"symptom": "missed_slo", "step_replicas": 20, "undo_replicas": 15})) == 7
+}
+
+test_size_for_goals_leaves_out_retries if {
+	spec := {"metrics": [{"name": "request_rate", "per_replica": 10}]}
+	metrics := {"request_rate": 400, "error_rate": 0.75}
+	for_goals(spec, metrics, {"capacity": {"has_free_workers": true}}) == 10
+	for_goals(spec, metrics, {}) == 40
+}
+
+test_size_for_goals_counts_running_jobs_and_activation if {
+	jobs := {"name": "jobs", "per_replica": 1, "running": true}
+	for_goals({"metrics": [jobs]}, {"jobs": 12}, {"rules": {"headroom": 2}}) == 12
+	for_goals({"min": 0, "metrics": [object.union(queue, {"activation": 5})]}, {"queue_depth": 3}, {}) == 0
+}
+
+test_size_for_goals_leaves_out_a_metric_that_need_not_fall_with_the_size if {
+	lag := {"name": "lag", "value": 10}
+	for_goals({"metrics": [queue, lag]}, {"queue_depth": 500, "lag": 20}, {}) == 5
+	for_goals({"metrics": [object.union(lag, {"inverse": true})]}, {"lag": 20}, {}) == 20
+	not for_goals({"metrics": [object.union(cpu, {"inverse": false})]}, {"cpu_avg": 0.7}, {})
+}
+
+test_size_for_goals_needs_a_goal_and_all_of_its_metrics if {
+	not for_goals({}, calls, with_capacity({"measured_limit": 4}))
+	not for_goals({"metrics": [cpu, queue]}, {"cpu_avg": 0.7, "queue_depth": -1}, {})
+	not for_goals({"concurrency": 4, "metrics": [cpu]}, {"cpu_avg": 0.7}, {})
+	not for_goals(stated, {"jobs": 5}, {"capacity": {"rate": 0}})
+}

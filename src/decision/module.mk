@@ -120,6 +120,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/limits/scale_in_freeze.c \
 	src/decision/memory/state_codec.c \
 	src/decision/need/cpu_surge.c \
+	src/decision/need/goals.c \
 	src/decision/need/hpa_emulation.c \
 	src/decision/need/hpa_formula.c \
 	src/decision/need/hpa_formula.h \
@@ -191,7 +192,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/rollout/stress.c \
 	src/decision/rollout/stress.h \
 	src/decision/rollout/stress_circuit.c \
+	src/decision/rollout/stress_idle.c \
 	src/decision/rollout/stress_internal.h \
+	src/decision/rollout/stress_model.h \
 	src/decision/rollout/stress_target.c \
 	src/decision/rollout/timeline.c \
 	src/decision/rollout/timeline.h \

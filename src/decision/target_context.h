@@ -29,10 +29,16 @@ struct target_sample { /* A metric from Kubernetes. */
 };
 struct target_need { /* The sources of the need (need/need.c). */
 	const struct policy *policy; /* The bundle's where it has a size, or else the default. */
-	struct value input; /* Its input, which also has input.rules. */
+	struct value input; /* Its input, which also has input.rules and input.need. */
 	const struct rule_match *headroom; /* The highest, or NULL. */
 	struct scale_proposal of_load; /* The policy's size without that headroom. */
 	struct rule_match *rule; /* The `needs` or `headroom` that sets the need, or NULL. */
+};
+struct target_goals { /* The state of input.need (need/goals.c). All zeros if no rule reads it. */
+	struct value size; /* input.need itself, or undefined. */
+	bool has_cpu_total; /* target_has_cpu_total(), before a rule could end an emulation. */
+	bool is_unsettled; /* An average that it rests on may still describe another size. */
+	bool follows_resize; /* A decision has caused that, and not only a failing replica. */
 };
 /* The sources whose samples usually come several seconds apart, as a bit mask. */
 #define PERIODIC_SOURCES \
@@ -47,6 +53,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value input; /* The policy's input. */
 	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
 	struct rule_results rules;
+	struct target_goals goals;
 	struct target_need need;
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */

@@ -382,3 +382,12 @@ def test_rules_of_a_team_are_logged_without_an_outer_bundle(region, decision_log
         return {json.loads(line)["result"]["key"] for line in lines if line.endswith("}")}
 
     wait_until(lambda: {region.key, circuit} <= logged_keys(), 60, logged_keys)
+
+
+def test_rule_that_feeds_on_its_own_result_is_held_and_named(region):
+    held(
+        region.push(spare='needs["two spare"] := input.current_replicas + 2'),
+        f'needs "two spare" ({region.name}: spare.rego:3)',
+        "input.need",
+    )
+    ok(region.push(spare='needs["two spare"] := input.need + 2'))

@@ -230,7 +230,7 @@ compare_target(struct comparison *run, struct finding *f)
 	const struct object_version before = get_version(f, BEFORE), after = get_version(f, AFTER);
 	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] }, edited = shadow;
 	struct tick_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
-	struct value input_after = result.input;
+	struct value input_after = shadow.candidate_result.input;
 
 	if (run->options->spec != NULL) {
 		input_after = evaluate_target(run, f, f->object->rows[AFTER], &edited).input;

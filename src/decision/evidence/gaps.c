@@ -62,6 +62,8 @@ evidence_partial_gap(const struct decision_evidence *e)
 
 /* Rules */
 
+#define UNSETTLED_TEXT "the metrics may still describe another size"
+
 static bool
 lacks_reports(const struct decision_evidence *e)
 {
@@ -79,7 +81,10 @@ target_metric_gap(const struct target_ctx *d, struct str name)
 	    value_string(name)));
 	bool is_queried = value_defined(value_get(d->queried, value_string(name)));
 
-	if (str_eq_c(name, RULE_ANY_METRIC)) {
+	/* A flapping replica also unsettles the need, but must not block every scale-in. */
+	if (str_eq_c(name, RULE_NEED_METRIC) && d->goals.follows_resize)
+		return UNSETTLED_TEXT;
+	if (str_eq_c(name, RULE_ANY_METRIC) || str_eq_c(name, RULE_NEED_METRIC)) {
 		if (e->missing_metrics != NULL)
 			return e->missing_metrics;
 		if (lacks_reports(e) || e->agents_now == 0 || e->has_unmeasured_replicas)
@@ -106,5 +111,9 @@ target_rule_gap(const struct target_ctx *d, const struct rule_match *match)
 
 	for (size_t i = 0; gap == NULL && i < metrics->names.n; i++)
 		gap = target_metric_gap(d, metrics->names.items[i]);
-	return gap;
+	if (gap != NULL || !rule_metrics_has_need(metrics))
+		return gap;
+	if (!value_defined(d->goals.size))
+		return "input.need is absent";
+	return d->goals.is_unsettled ? UNSETTLED_TEXT : NULL;
 }

@@ -82,7 +82,7 @@ watch_present(const struct target_ctx *d, const struct rule_metrics *metrics,
 	for (size_t i = 0; i < metrics->names.n; i++) {
 		struct str name = metrics->names.items[i];
 
-		if (str_eq_c(name, RULE_ANY_METRIC) ||
+		if (str_eq_c(name, RULE_ANY_METRIC) || str_eq_c(name, RULE_NEED_METRIC) ||
 		    value_defined(value_get(wire_get(d->input, "metrics"), value_string(name))))
 			watch(watched, name);
 	}

@@ -5,6 +5,8 @@
  *   needs["one for every two of the upstream"]                      9
  *   the need                                                        9
  *
+ * The rules can read input.need, which goals.c computes from the load and the `headroom` alone.
+ *
  * The guards ask for the need again with other inputs. Only the sources that apply to the real
  * input answer them, so a policy or a package that does not match cannot change a decision. */
 #include <assert.h>
@@ -50,14 +52,10 @@ rule_proposal(const struct rule_match *needs)
 	return (struct scale_proposal){ POLICY_DEFINED, (uint32_t)needs->value };
 }
 
-/* Evaluates a policy without recording its failure in the target. */
 static struct scale_proposal
 try_size(const struct target_ctx *d, const struct policy *policy, struct value input)
 {
-	struct object what_if = d->object;
-
-	what_if.failure = TICK_OK;
-	return evaluate_size(&what_if, policy, input);
+	return try_replicas(&d->object, policy, QUERY_DESIRED, input);
 }
 
 /* Returns true if desired_replicas reads input.capacity, as an import or a copy of the default
@@ -73,16 +71,82 @@ builds_on_default(const struct policy *policy)
 
 /* Returns true if the bundle's policy has merely passed on the default's size. */
 static bool
-is_default_size(const struct target_ctx *d, struct scale_proposal size)
+is_default_size(const struct target_ctx *d, const struct policy *policy, struct value input,
+    struct scale_proposal size)
 {
 	struct scale_proposal built_in;
 
-	if (d->need.policy == policy_default())
+	if (policy == policy_default())
 		return true;
-	if (size.outcome != POLICY_DEFINED || !builds_on_default(d->need.policy))
+	if (size.outcome != POLICY_DEFINED || !builds_on_default(policy))
 		return false;
-	built_in = try_size(d, policy_default(), d->need.input);
+	built_in = try_size(d, policy_default(), input);
 	return built_in.outcome == POLICY_DEFINED && built_in.replicas == size.replicas;
+}
+
+/* Returns the value of input.need for `input`, or undefined. `headroom` may be NULL. */
+static struct value
+find_goal_size(const struct target_ctx *d, struct value input, const struct rule_match *headroom)
+{
+	const struct policy *policy = policy_for_scaling(&d->object.tick->active);
+	struct scale_proposal size = { .outcome = POLICY_UNDEFINED };
+
+	input = with_rules(d, input, headroom, NULL);
+	if (policy != policy_default())
+		size = try_size(d, policy, input);
+	if (size.outcome == POLICY_UNDEFINED || is_default_size(d, policy, input, size))
+		return target_size_for_goals(d, input);
+	return target_size_for_formula(d, policy, input);
+}
+
+/* Returns `input` with `size` as input.need, or without that field if `size` is undefined. */
+static struct value
+with_goal_size(const struct target_ctx *d, struct value input, struct value size)
+{
+	struct value name = value_string_c("need");
+
+	if (value_defined(size))
+		return value_object_with(d->object.arena, input, name, size);
+	return value_defined(value_get(input, name)) ?
+	    value_object_without(d->object.arena, input, name) :
+	    input;
+}
+
+/* Returns true if a rule of one of the `kinds` may read input.need. */
+static bool
+has_need_reader(const struct target_ctx *d, unsigned kinds)
+{
+	const struct tick *tick = d->object.tick;
+
+	return (policy_rule_set(tick->active.policy)->need_readers & kinds &
+		   ~tick->ignored_rules) != 0;
+}
+
+static void
+evaluate_with_goal_size(struct target_ctx *d, const struct rule_match *headroom)
+{
+	d->goals.size = find_goal_size(d, d->input, headroom);
+	d->rules = object_evaluate_rules(&d->object, ~0u,
+	    with_goal_size(d, d->input, d->goals.size));
+}
+
+void
+target_evaluate_rules(struct target_ctx *d)
+{
+	const struct rule_match *headroom;
+
+	d->goals = (struct target_goals){ .size = VALUE_UNDEF };
+	if (!has_need_reader(d, ~0u)) {
+		d->rules = object_evaluate_rules(&d->object, ~0u, d->input);
+		return;
+	}
+	target_begin_goals(d);
+	d->rules = object_evaluate_rules(&d->object, RULE_BIT(RULE_HEADROOM), d->input);
+	headroom = rule_results_highest(&d->rules, RULE_HEADROOM);
+	evaluate_with_goal_size(d, headroom);
+	/* Another rule may have failed the package of that headroom, which then does not apply. */
+	if (headroom != NULL && rule_results_has_failed(&d->rules, &headroom->origin))
+		evaluate_with_goal_size(d, rule_results_highest(&d->rules, RULE_HEADROOM));
 }
 
 /* Selects the policy that has a size for the target, and returns that size. */
@@ -98,7 +162,7 @@ select_policy(struct target_ctx *d)
 		need->policy = policy_default();
 		size = evaluate_size(&d->object, need->policy, need->input);
 	}
-	d->object.has_own_need = !is_default_size(d, size);
+	d->object.has_own_need = !is_default_size(d, need->policy, need->input, size);
 	return size;
 }
 
@@ -111,7 +175,7 @@ target_find_need(struct target_ctx *d)
 	struct scale_proposal size;
 
 	*need = (struct target_need){ .headroom = headroom,
-		.input = with_rules(d, d->input, headroom, needs),
+		.input = with_rules(d, with_goal_size(d, d->input, d->goals.size), headroom, needs),
 		.of_load.outcome = POLICY_UNDEFINED };
 	if (d->object.failure != TICK_OK)
 		return (struct scale_proposal){ .outcome = POLICY_FAILED,
@@ -138,6 +202,9 @@ target_need_for(const struct target_ctx *d, struct value input)
 	const struct rule_origin *package = NULL;
 	struct scale_proposal size;
 
+	if (has_need_reader(d, RULE_BIT(RULE_NEEDS)) &&
+	    rule_results_highest(&d->rules, RULE_NEEDS) != NULL)
+		input = with_goal_size(d, input, find_goal_size(d, input, d->need.headroom));
 	/* The matches of a package are adjacent. */
 	for (size_t i = 0; i < d->rules.matches.n; i++) {
 		const struct rule_match *match = &d->rules.matches.items[i];

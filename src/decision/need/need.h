@@ -5,10 +5,23 @@
 
 /* The need (need.c) */
 
+/* Stores the results of all rules, which get input.need if one of them reads it. */
+void target_evaluate_rules(struct target_ctx *target);
 /* Returns the need, and stores its sources. Records a failure if there is none. */
 struct scale_proposal target_find_need(struct target_ctx *target);
 /* Returns the need that the same sources give for another input. */
 struct scale_proposal target_need_for(const struct target_ctx *target, struct value input);
+
+/* The size that rules read as input.need (goals.c) */
+
+/* Initializes target->goals, apart from its size. */
+void target_begin_goals(struct target_ctx *target);
+/* Returns the size that the spec's goals call for with `input`, or undefined. */
+struct value target_size_for_goals(const struct target_ctx *target, struct value input);
+/* Returns the size that the desired_replicas of `policy` calls for with the load of `input`.
+ * Returns undefined if it has none, or if that depends on the current size. */
+struct value target_size_for_formula(const struct target_ctx *target, const struct policy *policy,
+    struct value input);
 
 /* Surges (surge.c) */
 

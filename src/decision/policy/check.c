@@ -233,7 +233,8 @@ check_member(struct analysis *a, const struct definition *d, const struct rule_k
 		analysis_warn(a,
 		    (struct finding){ &d->ast->loc,
 			"this floor is above the present size, so it keeps rising while it matches",
-			"write `needs` with a condition, so that the guards pace the growth" });
+			"for spare replicas, add to input.need; for a step, write `needs` with a "
+			"condition, so that the guards pace the growth" });
 }
 
 /* Refuses two different numbers for one reason, if both are literals without a condition. */
@@ -362,6 +363,35 @@ check_inputs(struct analysis *a, const struct summary *summary, unsigned inputs)
 	for (int kind = 0; kind < INPUT__COUNT; kind++)
 		if ((inputs & INPUT_BIT(kind)) != 0)
 			analysis_refuse(a, *summary->misfits[kind]);
+}
+
+/* Refuses input.need in the rules from which Regent computes it. */
+static void
+check_need_readers(struct bundle_check *c)
+{
+	struct analysis *a = &c->analysis;
+
+	for (size_t i = 0; i < rego_policy_n_rules(a->rego); i++) {
+		const struct definition *d = a->by_index[i];
+		struct rule_metrics metrics;
+		bool is_headroom;
+
+		if (d == NULL || definition_is_built_in(d) || evaluated_with(c, d) == 0)
+			continue;
+		is_headroom = find_kind(d->name->word) == &rule_kinds[RULE_HEADROOM];
+		if (!is_headroom && !str_eq_c(d->name->word, "desired_replicas"))
+			continue;
+		metrics = rule_metrics_find(a->arena, a->rego, i);
+		if (rule_metrics_has_need(&metrics))
+			analysis_refuse(a,
+			    (struct finding){ &d->ast->loc,
+				arena_printf(a->arena,
+				    "`" STR_FMT "` cannot read input.need, not even through a "
+				    "helper, because the need is computed from its result",
+				    STR_ARG(d->name->word)),
+				"to add replicas, write `needs[\"a reason\"] := input.need + 2` in "
+				"a package rules.NAME" });
+	}
 }
 
 /* Definitions */
@@ -572,6 +602,7 @@ policy_check_compiled(const struct rego_policy *rego, const struct bundle *bundl
 	c.entries[ENTRY_REQUEST] = entry_find(a, request, "circuit-answer", INPUT_REQUEST);
 	analysis_find_uses(a);
 	check_definitions(&c);
+	check_need_readers(&c);
 	/* A misplaced rule is the better explanation of a missing entry point. */
 	if (!a->has_error)
 		check_entries(&c, bundle);

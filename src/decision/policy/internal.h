@@ -12,6 +12,7 @@
 	BUNDLE_DECIDING_RULES(X) \
 	X(REASONS, scaling, "reasons") \
 	X(CAUSE, scaling, "cause") \
+	X(GOALS, scaling, "size_for_goals") \
 	X(SETTINGS, circuit, "settings") \
 	X(ROLLOUT, POLICY_ROLLOUT, "deny")
 #define POLICY_ROLLOUT "data.regent.rollout"
@@ -268,6 +269,9 @@ struct rule_results object_evaluate_package(const struct object *object,
  * the entry point's bundle could not be loaded. */
 struct scale_proposal evaluate_size(struct object *object, const struct policy *policy,
     struct value input);
+/* Evaluates a rule that gives replicas, without recording its failure in the object. */
+struct scale_proposal try_replicas(const struct object *object, const struct policy *policy,
+    enum query query, struct value input);
 /* Returns the string or the strings of a rule, such as `reasons`, joined into one line, or "". */
 const char *evaluate_text(struct object *object, const struct policy *policy, enum query query,
     struct value input);

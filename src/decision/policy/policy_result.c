@@ -152,19 +152,36 @@ read_replicas(struct object *object, struct value v, uint32_t *ret)
 	return true;
 }
 
-struct scale_proposal
-evaluate_size(struct object *object, const struct policy *policy, struct value input)
+static struct scale_proposal
+evaluate_replicas(struct object *object, const struct policy *policy, enum query query,
+    struct value input)
 {
 	struct value v;
 	uint32_t n;
 
-	if (run_layer_query(object, policy->scaling, QUERY_DESIRED, input, &v)) {
+	if (run_layer_query(object, policy->scaling, query, input, &v)) {
 		if (!value_defined(v))
 			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 		if (read_replicas(object, v, &n))
 			return (struct scale_proposal){ .outcome = POLICY_DEFINED, .replicas = n };
 	}
 	return (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text };
+}
+
+struct scale_proposal
+evaluate_size(struct object *object, const struct policy *policy, struct value input)
+{
+	return evaluate_replicas(object, policy, QUERY_DESIRED, input);
+}
+
+struct scale_proposal
+try_replicas(const struct object *object, const struct policy *policy, enum query query,
+    struct value input)
+{
+	struct object what_if = *object;
+
+	what_if.failure = TICK_OK;
+	return evaluate_replicas(&what_if, policy, query, input);
 }
 
 /* Reasons */

@@ -3,6 +3,7 @@
  *   input.metrics.jobs                    the metric `jobs`
  *   object.get(input.metrics, "jobs", 0)  the metric `jobs`
  *   input.metrics[name], input.forecast   any metric
+ *   input.need                            RULE_NEED_METRIC, and through it all metrics
  *   input.labels.tier                     no metric
  *
  * A target uses the result to tell a rule that no longer holds from one that has lost its data. */
@@ -32,6 +33,9 @@ static const struct metric_field {
 	{ { "capacity" }, false },
 };
 
+static const char *const size_fields[] = { "current_replicas", "existing_replicas", "history",
+	"hpa_replicas", "ready_replicas", "requested_replicas" };
+
 struct scan {
 	struct arena *arena;
 	struct rule_metrics metrics;
@@ -46,10 +50,21 @@ add_name(struct scan *scan, struct str name)
 	avec_push(scan->arena, &scan->metrics.names, name);
 }
 
+static bool
+may_be_field(const struct input_path *path, const char *name)
+{
+	return path->n == 0 || str_eq_c(path->keys[0], name);
+}
+
 static void
 add_path(struct scan *scan, const struct input_path *path)
 {
 	scan->metrics.reads_capacity |= path->n != 0 && str_eq_c(path->keys[0], "capacity");
+	for (size_t i = 0; i < ARRAY_LEN(size_fields); i++)
+		scan->metrics.may_read_size |= may_be_field(path, size_fields[i]);
+	scan->metrics.may_read_need |= may_be_field(path, "need");
+	if (path->n != 0 && str_eq_c(path->keys[0], "need"))
+		add_name(scan, STR(RULE_NEED_METRIC));
 	for (size_t i = 0; i < ARRAY_LEN(metric_fields); i++) {
 		const struct metric_field *field = &metric_fields[i];
 		size_t n = 0;
@@ -159,4 +174,13 @@ rule_metrics_find(struct arena *arena, const struct rego_policy *rego, size_t re
 
 	rego_policy_walk_dependencies(rego, rego_index, &visitor);
 	return scan.metrics;
+}
+
+bool
+rule_metrics_has_need(const struct rule_metrics *metrics)
+{
+	for (size_t i = 0; i < metrics->names.n; i++)
+		if (str_eq_c(metrics->names.items[i], RULE_NEED_METRIC))
+			return true;
+	return false;
 }

@@ -104,6 +104,9 @@ add_rule(struct rule_set *set, struct rego_policy *rego, size_t i, struct rego_e
 		return e;
 	avec_push(set->arena, &set->rules, rule);
 	set->kinds |= RULE_BIT(rule.kind);
+	if (rule.metrics.may_read_need && (rule.objects & RULE_FOR_TARGETS) != 0 &&
+	    rule.kind != RULE_HEADROOM)
+		set->need_readers |= RULE_BIT(rule.kind);
 	return OK;
 }
 
@@ -169,6 +172,7 @@ rule_set_add_layer(struct rule_set *all, const struct rule_set *rules,
 	all->layers[level] = layer;
 	all->n_packages[level] = rules->n_packages[LEVEL_REGION];
 	all->kinds |= rules->kinds;
+	all->need_readers |= rules->need_readers;
 	for (size_t i = 0; i < rules->rules.n; i++) {
 		struct rule rule = rules->rules.items[i];
 

@@ -130,6 +130,9 @@ run_query(struct package_run *run, const struct rule *rule, const struct rego_qu
 	uint64_t fuel = 0;
 	enum err e;
 
+	/* The need includes the headroom. The check cannot refuse a computed name of the field. */
+	if (rule->kind == RULE_HEADROOM && rule->metrics.may_read_need)
+		eval.input = value_object_without(run->scratch, eval.input, value_string_c("need"));
 	eval.fuel_used = &fuel;
 	e = rego_eval(query, &eval, run->scratch, &solutions, &errors);
 	if (run->eval.fuel_used != NULL)

@@ -81,9 +81,16 @@ bool rule_origin_same_package(const struct rule_origin *a, const struct rule_ori
 struct rule_metrics {
 	VEC(struct str) names;
 	bool reads_capacity; /* It names input.capacity. */
+	bool may_read_need; /* It names input.need, or computes the name of a field. */
+	bool may_read_size; /* It may read a count of the target's replicas, or input.history. */
 };
 /* Among the names, stands for a computed name, or for a derived value such as the forecast. */
 #define RULE_ANY_METRIC "*"
+/* Among the names, stands for input.need, which depends on all metrics. */
+#define RULE_NEED_METRIC "input.need"
+
+/* Returns true if RULE_NEED_METRIC is among the names. */
+bool rule_metrics_has_need(const struct rule_metrics *metrics);
 
 struct rule { /* One definition. */
 	enum rule_kind kind;
@@ -108,6 +115,8 @@ struct rule_set {
 	 * line. */
 	VEC(struct rule) rules;
 	unsigned kinds; /* The RULE_BIT() of each kind that occurs. */
+	unsigned
+	    need_readers; /* The RULE_BIT() of each kind that gets input.need and may read it. */
 	size_t n_packages[SCOPE_LEVELS];
 	/* They supply the data. Without one, a rule reads that of the request. */
 	const struct policy_layer *layers[SCOPE_LEVELS];

@@ -1,5 +1,5 @@
 /* Runs the stress tests of one object within a fuel limit, and collects the findings of a
- * rollout. stress_target.c and stress_circuit.c have the scenarios. */
+ * rollout. stress_target.c, stress_idle.c and stress_circuit.c have the scenarios. */
 #include "decision/rollout/stress_internal.h"
 
 enum { TICK_FUEL = 1000, REPORT_FUEL = 20 }; /* Charged besides the policy's own. */
@@ -73,6 +73,15 @@ read_rules(struct stress *s, const struct rule_results *rules)
 
 	s->winner = winner == NULL ? 0 : RULE_BIT(winner->kind);
 	s->headroom = headroom == NULL ? 1 : headroom->value;
+	if (s->rule_values == NULL)
+		return;
+	for (size_t i = 0; i < policy_rule_set(s->tick.active.policy)->rules.n; i++)
+		s->rule_values[i] = 0;
+	for (size_t i = 0; i < rules->matches.n; i++) {
+		const struct rule_match *match = &rules->matches.items[i];
+
+		s->rule_values[match->rule] = MAX(s->rule_values[match->rule], match->value);
+	}
 }
 
 bool

@@ -39,6 +39,9 @@ struct stress {
 	const char *guard; /* The one that limited that proposal, or "". */
 	unsigned winner; /* The RULE_BIT() of the rule that decided that tick, or 0. */
 	double headroom; /* The highest that a rule asked for at that tick, or 1. */
+	/* Unless it is NULL, each tick stores here the highest value of every rule of the version,
+	 * by its index in the rule_set. A rule that does not match gets 0. */
+	double *rule_values;
 };
 
 /* Returns true until the tests have a verdict other than passed. */

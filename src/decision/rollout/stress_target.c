@@ -13,13 +13,9 @@
 
 #include "api/wire/sample.h"
 #include "base/region_key.h"
-#include "decision/rollout/stress_internal.h"
+#include "decision/rollout/stress_model.h"
 
 enum {
-	SLOT_S = TICK_SCALE_S, /* The resolution of a run. */
-	MINUTE = 60 / SLOT_S,
-	SLOTS_MAX = 50 * MINUTE,
-	PEAK = 4, /* Multiple of the live load. */
 	PEAK_MAX = 64, /* For a target with so much headroom that PEAK changes nothing. */
 	QUEUE_WAIT_MS = 5000, /* The latency that a full queue adds. */
 	/* To save evaluations, the interval between ticks grows to a third of the time without a
@@ -57,22 +53,12 @@ enum {
 #define SATURATED_ABOVE 0.98
 #define UNSATURATED_BELOW 0.95
 enum {
-	GAP_REPLICAS = 2, /* Rounding alone causes a difference of one. */
 	HARM_MINUTES = 3, /* Time for a slower version to catch up. */
 	NO_SCALE_IN_MINUTES = 20, /* Half of the trough, because scale-in is meant to be slow. */
 	COLLAPSE_FACTOR = 2, /* A size that shrinks by more than this in one slot collapses. */
 };
 
 enum harm { TOO_FEW, SATURATED, TOO_MANY, NO_SCALE_IN, HARMS };
-
-struct scenario {
-	const char *name;
-	const char *condition; /* For the summary; NULL describes the load. */
-	int minutes, trough_minutes; /* Of the stress, and of the low load after it. */
-	bool has_peak;
-	double errors, latency_ms; /* Added by a dependency, at any size. */
-	bool opens_circuit; /* The first circuit that the target depends on is open. */
-};
 
 static const struct scenario scenarios[] = {
 	{ "peak and trough", NULL, 10, 40, .has_peak = true },
@@ -81,45 +67,6 @@ static const struct scenario scenarios[] = {
 	{ "open circuit", "while a dependency's circuit is open", 5, .opens_circuit = true },
 };
 static const struct scenario other_hours = { "other hours", NULL, 30, .has_peak = true };
-
-/* The outputs of the model. Each metric is a multiple of one of them. */
-enum signal { CONSTANT, LOAD, PER_REPLICA, CPU, LATENCY, ERRORS, SLOW, BACKLOG, SIGNALS };
-
-struct metric_model {
-	struct str name;
-	enum signal signal;
-	double factor;
-	enum metric_from from;
-	bool is_mean; /* Its sample is a sum over the pods. */
-};
-
-struct model {
-	struct stress *stress;
-	struct scale_settings settings[STRESS_VERSIONS]; /* Without valid lists. */
-	struct row_target_spec spec;
-	struct value forecast, capacity; /* The live ones. */
-	VEC(struct metric_model) metrics;
-	uint32_t replicas;
-	/* One bucket per slot is faster, but rules would take the metrics for partial. */
-	bool reports_each_second;
-	bool has_cpu; /* `utilization` was measured. */
-	double rate, utilization, latency_ms, errors, peak;
-	int rise_slots[STRESS_VERSIONS]; /* At the first scenario's peak. */
-};
-
-struct run {
-	const struct scenario *scenario;
-	enum stress_version version;
-	int64_t start_s;
-	double severity; /* Multiplies the load, the latency and the errors. */
-	uint32_t replicas[SLOTS_MAX];
-	unsigned winners[SLOTS_MAX]; /* As in struct stress. */
-	double headroom; /* The highest of the run. */
-	uint32_t first_proposal; /* At the live load. */
-	bool responds; /* The proposal changed during the run. */
-	int64_t resized_s;
-	double calls, errors, slow; /* Fractions that are not yet reported. */
-};
 
 /* Deriving the model from the live input */
 
@@ -342,8 +289,8 @@ load_at(const struct model *m, const struct scenario *scenario, int slot)
 	return scenario->has_peak ? 1 + (m->peak - 1) * MIN(slot, MINUTE) / MINUTE : 1;
 }
 
-static void
-compute_signals(const struct model *m, double load, double severity, uint32_t replicas,
+void
+model_compute_signals(const struct model *m, double load, double severity, uint32_t replicas,
     double ret[SIGNALS])
 {
 	double per_replica = load * severity * m->replicas / MAX(replicas, 1);
@@ -377,9 +324,9 @@ get_reported(const struct model *m, const char *name, const double signals[SIGNA
 	return -1;
 }
 
-/* Reports the slot that ends at `end_s`, in as few buckets as keep both windows exact. */
-static void
-report_slot(const struct model *m, struct run *run, int64_t end_s, const double signals[SIGNALS])
+void
+model_report_slot(const struct model *m, struct run *run, int64_t end_s,
+    const double signals[SIGNALS])
 {
 	const struct scale_settings *settings = &m->settings[run->version];
 	double errors = get_reported(m, "error_rate", signals);
@@ -495,10 +442,8 @@ sample_value(struct arena *arena, const struct metric_model *metric, double valu
 	    { "sum", value_int(llround(sum)) });
 }
 
-/* Runs a tick with the query results and samples of `signals`. The load was `earlier_load`
- * a minute before. */
-static bool
-run_tick(const struct model *m, struct run *run, int slot, const double signals[SIGNALS],
+bool
+model_run_tick(const struct model *m, struct run *run, int slot, const double signals[SIGNALS],
     double earlier_load)
 {
 	struct stress *s = m->stress;
@@ -525,7 +470,9 @@ run_tick(const struct model *m, struct run *run, int slot, const double signals[
 	if (value_defined(wire_get(queried, TICK_QUERY_RATE)))
 		queried = value_object_with(arena, queried, value_string_c(TICK_QUERY_RATE_BEFORE),
 		    metric_round(arena,
-			stress_number(queried, TICK_QUERY_RATE, 0) * earlier_load / signals[LOAD]));
+			signals[LOAD] == 0 ? 0 :
+					     stress_number(queried, TICK_QUERY_RATE, 0) *
+				earlier_load / signals[LOAD]));
 	s->tick.queried = OBJECT(arena, { s->result->key.p, queried });
 	s->tick.recorded_forecast = forecast_value(m, signals[LOAD]);
 	s->tick.recorded_capacity = capacity_value(m, signals[LOAD]);
@@ -547,9 +494,8 @@ run_tick(const struct model *m, struct run *run, int slot, const double signals[
 	return is_running;
 }
 
-/* Starts a run whose windows are filled with `signals`, up to its first slot. */
-static void
-run_begin(const struct model *m, struct run *run, const double signals[SIGNALS])
+void
+model_begin_run(const struct model *m, struct run *run, const double signals[SIGNALS])
 {
 	int64_t window_s = MAX(m->settings[run->version].window_s, (int64_t)WINDOW_EXACT_S);
 
@@ -557,7 +503,7 @@ run_begin(const struct model *m, struct run *run, const double signals[SIGNALS])
 	run->resized_s = 0;
 	run->calls = run->errors = run->slow = 0;
 	for (int64_t slot = (window_s - 1) / SLOT_S; slot >= 0; slot--)
-		report_slot(m, run, run->start_s - slot * SLOT_S, signals);
+		model_report_slot(m, run, run->start_s - slot * SLOT_S, signals);
 }
 
 /* Running a scenario */
@@ -583,20 +529,20 @@ run_scenario(struct model *m, struct run *run)
 		uint32_t before = slot == 0 ? m->replicas : s->driver.desired;
 		double now[SIGNALS];
 
-		compute_signals(m, load_at(m, scenario, slot), run->severity, before, now);
+		model_compute_signals(m, load_at(m, scenario, slot), run->severity, before, now);
 		if (slot > 0 && scenario->errors > 0) {
 			now[ERRORS] = MAX(now[ERRORS], scenario->errors * run->severity);
 			now[SLOW] = MAX(now[SLOW], DEPENDENCY_SLOW_SHARE * run->severity);
 			now[LATENCY] += scenario->latency_ms * run->severity;
 		}
 		if (slot == 0)
-			run_begin(m, run, now);
+			model_begin_run(m, run, now);
 		else
-			report_slot(m, run, run->start_s + slot * SLOT_S, now);
+			model_report_slot(m, run, run->start_s + slot * SLOT_S, now);
 		if (slot > 0 && load_at(m, scenario, slot) != load_at(m, scenario, slot - 1))
 			next = changed = slot;
 		if (slot == next) {
-			if (!run_tick(m, run, slot, now,
+			if (!model_run_tick(m, run, slot, now,
 				load_at(m, scenario, MAX(slot - MINUTE, 0)) * run->severity))
 				return;
 			if (slot == 0)
@@ -841,9 +787,9 @@ probe_time(struct model *m, enum stress_version version, int64_t at_s)
 	struct run run = { .scenario = &other_hours, .version = version, .start_s = at_s };
 	double signals[SIGNALS];
 
-	compute_signals(m, m->peak, 1, m->replicas, signals);
-	run_begin(m, &run, signals);
-	run_tick(m, &run, 0, signals, m->peak);
+	model_compute_signals(m, m->peak, 1, m->replicas, signals);
+	model_begin_run(m, &run, signals);
+	model_run_tick(m, &run, 0, signals, m->peak);
 	return (uint64_t)m->stress->proposed << 32 | m->stress->driver.desired;
 }
 
@@ -920,6 +866,7 @@ stress_target(struct stress *s)
 	IGNORE_RESULT(setting_layer_new(ROW_TARGET,
 	    wire_get(s->specs[STRESS_CANDIDATE], "settings"), &layer, NULL));
 	scale_settings_apply(&m.settings[STRESS_CANDIDATE], layer);
+	stress_idle(&m, now_s);
 	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)
 		if (!scenarios[i].opens_circuit || count_circuits(&m) != 0)
 			test_scenario(&m, &scenarios[i], now_s);

@@ -110,7 +110,8 @@ get_result(const struct target_ctx *d, const struct scale_decision *decision, bo
 		.text = d->object.text,
 		.desired = decision->desired,
 		.settled = settle_with(d, RULE_LIMITS, follows_steps),
-		.rules = d->rules };
+		.rules = d->rules,
+		.input = d->need.input };
 
 	result.without_holds = result.without_limits = result.settled;
 	if (d->in.n_rules != 0) {

@@ -91,7 +91,7 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	in->hpa_abstains = false;
 	in->propose = target_propose;
 	in->signal = target_signal;
-	d->rules = object_evaluate_rules(object, ~0u, d->input);
+	target_evaluate_rules(d);
 	in->proposal = target_find_need(d);
 	if (in->proposal.outcome == POLICY_DEFINED)
 		target_confirm_surge(d);

@@ -72,6 +72,7 @@ struct pipeline_version_result {
 	/* That count without the holds of rules, and without their floors and ceilings too. */
 	uint32_t without_holds, without_limits;
 	struct rule_results rules; /* As in struct tick_result. */
+	struct value input; /* The version's own, which has input.need if its rules read that. */
 };
 
 /* A candidate version that is evaluated on the same input as the active one.

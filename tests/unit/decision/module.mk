@@ -37,6 +37,7 @@ decision_tests = \
 	tests/unit/decision/target/test_target \
 	tests/unit/decision/target/test_target_size \
 	tests/unit/decision/limits/test_rule_limits \
+	tests/unit/decision/need/test_goals \
 	tests/unit/decision/policy/test_rules \
 	tests/unit/decision/circuit/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
@@ -127,6 +128,7 @@ tests_unit_decision_target_test_reaction_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_target_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_limits_test_rule_limits_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_need_test_goals_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

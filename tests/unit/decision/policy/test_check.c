@@ -42,6 +42,12 @@ static const struct variant mistakes[] = {
 	{ TRIP_IF "input.metrics.@ > 0.1", "eror_rate", "error_rate", "`error_rate`?" },
 	{ WARN_IF "{ input.spec.slo; input.@ }", "circuit.opens", "service", "only circuits" },
 	{ SCALING "desired_replicas := input.@", "replicas", "ready_replicas", "input.replicas" },
+	{ RULES "headroom[\"x\"] := 2 if input.@ > 3", "need", "spec.min", "cannot read input.need" },
+	{ RULES "headroom[\"x\"] := 2 if not data.lib.big" LIB "big if object.get(input, \"@\", 0) > 3",
+	  "need", "ready_replicas", "cannot read input.need" },
+	{ SCALING "desired_replicas := input.@", "need", "spec.min", "cannot read input.need" },
+	{ RULES "n := input.need\n@[\"x\"] := n", "headroom", "at_most", "cannot read input.need" },
+	{ TRIP_IF "input.@ > 3", "need", "circuit.opens", "only targets" },
 	/* States */
 	{ TRIP_IF "input.circuit.state == \"@\"", "half-open", "half_open", "`half_open`?" },
 	{ FLOOR_IF "input.circuits.db.state != \"@\"", "close", "closed", "`closed`?" },

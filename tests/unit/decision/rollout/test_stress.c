@@ -517,6 +517,61 @@ TEST(stated_limits_pass_unless_they_collapse_the_target)
 	    { PEAK, "# none", "at_most.x := 2 if input.metrics.request_rate > 600" });
 }
 
+#define IDLE "idle period"
+#define RATE_GOAL ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]"
+
+TEST(rule_that_feeds_on_its_own_result_fails_the_idle_period)
+{
+	static const char *const rules[] = { "needs.x := input.current_replicas + 2",
+		"needs.x := input.current_replicas + ceil(input.metrics.jobs / 1000)",
+		"needs.x := max([h.proposed | some h in input.history])",
+		"at_least.x := input.current_replicas",
+		"at_least.x := max([h.desired_replicas | some h in input.history])",
+		"at_least.x := min([data.rules.a.size + 1, input.spec.max])\n"
+		"size := input.current_replicas" };
+	struct setup setup = { ROW_TARGET, "rules.a", .rules = "# none", .spec = RATE_GOAL,
+		.input = "\"metrics\": {\"jobs\": 5, " CALLS "}" };
+
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
+		CHECK(&setup, { IDLE, "# none", rules[i] });
+	setup.spec = NULL;
+	CHECK(&setup, { IDLE, "# none", "needs.spare := data.regent.scaling.desired_replicas + 2" },
+	    { IDLE, "# none", "at_least.keep := input.current_replicas",
+		.summary =
+		    "web: after an hour without load, at_least \"keep\" (0.rego:2) asks for 11 "
+		    "replicas only because of the current size or the history; compute it "
+		    "from input.need, or write a hold as no_scale_in" });
+	/* Only a rule that the active version does not have counts. */
+	setup.rules = "at_least.x := input.current_replicas\n# none";
+	CHECK(&setup, { "", "# none", "at_least.y := 2" },
+	    { IDLE, "# none", "at_least.y := input.current_replicas" });
+}
+
+TEST(rule_with_another_cause_passes_the_idle_period)
+{
+	static const char *const rules[] = { "needs.x := input.need + 2",
+		"at_least.x := input.need + 2", "at_least.x := 40 if input.current_replicas > 0",
+		"needs.x := input.current_replicas + 1 if input.metrics.p99_latency_ms > 100",
+		"needs.x := input.current_replicas + 1 if input.metrics.free_workers < 2",
+		"needs.x := input.current_replicas - 1",
+		"needs.x := ceil(0.75 * input.current_replicas)",
+		"at_least.x := max([h.desired_replicas | some h in input.history; "
+		"time.parse_rfc3339_ns(input.time) - time.parse_rfc3339_ns(h.time) < 9e11])" };
+	const struct setup setup = { ROW_TARGET, "rules.a", .rules = "# none", .spec = RATE_GOAL,
+		.input = "\"metrics\": {\"free_workers\": 9, " CALLS "}" };
+	struct fixture w;
+
+	begin(&w, &setup);
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+		struct stress_result result = run(&w, &setup,
+		    &(struct change){ "", "# none", rules[i] });
+
+		if (strcmp(result.scenario, IDLE) == 0)
+			fail_msg("%s: %s", rules[i], result.summary);
+	}
+	fixture_fini(&w);
+}
+
 TEST(freeze_hides_no_fault_of_the_candidate)
 {
 	const struct setup setup = { ROW_TARGET, "rules.a", .input = LIVE,
