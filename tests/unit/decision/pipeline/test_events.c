@@ -120,6 +120,24 @@ TEST(surge_scales_out_within_the_guards)
 	}
 }
 
+TEST(need_of_a_rule_includes_the_surge)
+{
+	static const char *const rows[] = { SETTINGS(""), TARGET("request_rate", "", "") };
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		struct diag diag = { 0 };
+		struct fixture w;
+
+		target_init(&w, rows[i]);
+		assert_int_equal(fixture_policy_try(&w,
+				     "package rules.a\nneeds.x := input.need + 2", "{}", &diag),
+		    OK);
+		assert_int_equal(load(&w, 70, 1, 400, 0), 4);
+		assert_int_equal(load(&w, 2, 1, 800, 0), 10);
+		fixture_fini(&w);
+	}
+}
+
 TEST(usual_bursts_and_delayed_calls_are_no_surge)
 {
 	struct fixture w;

@@ -572,6 +572,26 @@ TEST(rule_with_another_cause_passes_the_idle_period)
 	fixture_fini(&w);
 }
 
+TEST(recipes_that_take_steps_pass_the_idle_period)
+{
+#define LABELED(label) "{\"min\": 1, \"max\": 200, \"labels\": {" label "}}"
+	static const char *const specs[] = { LABELED("\"scaling\": \"hysteresis\""),
+		LABELED("\"scaling\": \"steps\""), LABELED("\"traffic\": \"interactive\"") };
+	const struct setup setup = { ROW_TARGET, "none",
+		{ "policies/rules/hysteresis", "policies/rules/steps", "policies/rules/latency" },
+		.input = LIVE };
+	struct fixture w;
+
+	begin(&w, &setup);
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct stress_result result = run(&w, &setup, &(struct change){ .spec = specs[i] });
+
+		assert_true(result.differs);
+		assert_string_not_equal(result.scenario, IDLE);
+	}
+	fixture_fini(&w);
+}
+
 TEST(freeze_hides_no_fault_of_the_candidate)
 {
 	const struct setup setup = { ROW_TARGET, "rules.a", .input = LIVE,
