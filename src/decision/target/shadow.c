@@ -111,7 +111,8 @@ get_result(const struct target_ctx *d, const struct scale_decision *decision, bo
 		.desired = decision->desired,
 		.settled = settle_with(d, RULE_LIMITS, follows_steps),
 		.rules = d->rules,
-		.claim = d->claim };
+		.claim = d->claim,
+		.input = d->need.input };
 
 	result.without_holds = result.without_limits = result.settled;
 	if (d->in.n_rules != 0) {

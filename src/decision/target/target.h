@@ -73,6 +73,7 @@ struct pipeline_version_result {
 	uint32_t without_holds, without_limits;
 	struct rule_results rules; /* These two are as in struct tick_result. */
 	struct budget_claim claim;
+	struct value input; /* The version's own, which has input.need if its rules read that. */
 };
 
 /* A candidate version that is evaluated on the same input as the active one.
