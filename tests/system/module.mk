@@ -40,6 +40,7 @@ system_tests = \
 	tests/system/test_hardening.py \
 	tests/system/test_health.py \
 	tests/system/test_held_changes.py \
+	tests/system/test_budgets.py \
 	tests/system/test_history.py \
 	tests/system/test_layers_replay.py \
 	tests/system/test_hooks.py \

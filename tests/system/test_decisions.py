@@ -139,52 +139,6 @@ def test_pushed_policy_scales_target_out_and_in(fleet, tmp_path):
     assert "\nconditions:\n  " + conditions[0] + "\n" in text, text
 
 
-def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
-    low, high = "gr1/shop/deployment/batch", "gr1/shop/deployment/web"
-
-    def put_member(key, want, **group):
-        put(
-            fleet,
-            "target",
-            key,
-            min=2,
-            max=20,
-            replicas=2,
-            labels={"want": str(want)},
-            group={"name": "db", "max": 12, **group},
-            settings=dict(SETTINGS, scale_up={"replicas": 20, "period": "1s"}),
-        )
-
-    def sizes():
-        return [fleet.regent_json("target", "show", key)["desired"] for key in (low, high)]
-
-    put_member(low, 20)
-    put_member(high, 2, weight=2, priority=1)
-    push(
-        fleet,
-        make_bundle(
-            str(tmp_path),
-            files={
-                "want.rego": "package want\n\ndesired_replicas := to_number(input.labels.want)\n"
-            },
-            manifest={"metadata": {"regent": {"scaling": "want"}}},
-        ),
-        "gr1",
-    )
-    wait_until(lambda: sizes() == [8, 2], 30, "the group is full")
-    put_member(high, 20, weight=2, priority=1)
-    wait_until(lambda: sizes() == [2, 5], 30, "the higher priority has the capacity")
-    explained = fleet.leader().regent_json("explain", "target", low)
-    assert explained["now"]["desired"] == 2 and "group db" in " ".join(explained["now"]["trace"])
-    assert "group db" in fleet.leader().regent("explain", "target", high).out
-    size = {low: 2, high: 2}
-    for row in decisions(fleet, "gr1"):
-        size[row["key"]] = row["desired"]
-        assert size[low] + 2 * size[high] <= 12, row
-    replayed = fleet.leader().regent_json("policy", "replay", "--exact", "--region", "gr1")
-    assert replayed["decisions"] >= 3 and replayed["differing"] == 0, replayed
-
-
 # -- Operator commands win races ----------------------------------------------
 
 # A slow policy, so that commands often arrive during an evaluation. It reads the input,

@@ -20,7 +20,6 @@ CASES = {
     "counted-observed": ({**RATE, "mode": "observe"}, "in enforce mode.* 5 s", "^$"),
     "counted-slow": ({**RATE, "settings": {"scale_up": {"stabilization": "3m"}}}, "200 s", "stab"),
     "counted-hpa": ({**RATE, "settings": {"emulate": "hpa"}}, "about 6. s", "emulate"),
-    "counted-group": ({**RATE, "group": {"name": "db", "max": 9}}, "a tick", "group"),
     "counted-limited": ({**RATE, "settings": {"scale_up": {"replicas": 1}}}, "steps", "rate limit"),
     "rare": (RATE, "in about 15 s: agents count", "instead of every 5 s"),
     "scraped-gauge": ({"metrics": [JOBS]}, "plus its source's interval", "every second"),

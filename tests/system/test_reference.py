@@ -481,14 +481,6 @@ SPECS = (
             {"depends_on": "payments"},
             {"caller_namespaces": ["blog"]},
             {"caller_namespaces": ["eu/blog"]},
-            {"group": {"name": "db", "max": 100, "weight": 2, "priority": -1}},
-            {"group": "db"},
-            {"group": {"name": "db"}},
-            {"group": {"name": "a/b", "max": 9}},
-            {"group": {"name": "db", "max": 0}},
-            {"group": {"name": "db", "max": 9, "weight": 0}},
-            {"group": {"name": "db", "max": 9, "wieght": 1}},
-            {"group": {"name": "db", "max": 9, "weight": 0.5}},
             *(
                 {"metrics": [{"name": "depth", **more}]}
                 for more in [

@@ -273,7 +273,6 @@ def test_spec_that_contradicts_the_region_needs_its_author(region):
         "max 9": {"max": 9},
         "paused size 20": {"paused": {"replicas": 20}},
         "paused size 9": {"paused": {"replicas": 9}},
-        "group's limit 9": {"group": {"name": "all", "max": 9}},
         "scheduled min 20": {"settings": {"schedule": [later | {"min": 20}]}},
         "scheduled max 9": {"settings": {"schedule": [later | {"max": 9}]}},
     }.items():

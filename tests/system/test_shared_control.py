@@ -83,10 +83,17 @@ def test_replicas_above_max_are_not_restored(site, size):
     assert set(web.writes()) <= {8}
 
 
-def test_replicas_above_max_take_nothing_from_their_group(site):
+def push_budget(site, namespace, fields):
+    folder = f"{site.folder}/{namespace}"
+    write(folder, "db.rego", f'package rules.db\n\nbudget["db"] := {{{fields}}}\n')
+    site.fleet.regent_json("bundle", "push", folder, "--region", "eu", "--namespace", namespace)
+
+
+def test_replicas_above_max_take_nothing_from_their_budget(site):
     web, jobs = site.add("priority-web"), site.add("priority-jobs")
-    web.start(8, wanted=20, group={"name": "db", "max": 20, "priority": 1})
-    jobs.start(8, wanted=8, group={"name": "db", "max": 20})
+    push_budget(site, "priority", '"max": 20, "priority": count(input.labels)')
+    web.start(8, wanted=20, labels={"urgent": "yes"})
+    jobs.start(8, wanted=8)
     web.resize(18)
     web.wait_decided(12)
     assert jobs.writes() == []
@@ -143,10 +150,11 @@ def test_override_exceeds_max_and_its_replicas_outlast_it(site):
     assert web.writes() == [16]
 
 
-def test_override_above_max_needs_an_approval_to_take_from_its_group(site):
+def test_override_above_max_needs_an_approval_to_take_from_its_budget(site):
     web, jobs = site.add("budget-web"), site.add("budget-jobs")
+    push_budget(site, "budget", '"max": 20')
     for each in web, jobs:
-        each.start(8, wanted=8, group={"name": "db", "max": 20})
+        each.start(8, wanted=8)
     site.fleet.regent_json("target", "override", web.key, "--replicas", "12")
     override = "target", "override", web.key, "--replicas", "14"
     result = site.fleet.regent(*override)

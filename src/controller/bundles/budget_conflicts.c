@@ -147,7 +147,8 @@ find_harm(const struct budget_edit *edit, const struct budget_share *share,
 			budget->shares.items[i]->membership->terms.max /
 			    budget->shares.items[i]->membership->terms.weight;
 
-		if (is_limited && row_size_is_collapse(NULL, before, member->entitled))
+		if (is_limited && member->entitled < before &&
+		    (edit->counts_any_loss || row_size_is_collapse(NULL, before, member->entitled)))
 			return arena_printf(arena,
 			    "the budget %s would take " STR_FMT " from %u to %u replicas at once",
 			    name, STR_ARG(member->key), before, member->entitled);

@@ -28,6 +28,7 @@ struct budget_edit {
 	const struct rule_results *rules; /* that gave `after`; may be NULL */
 	enum scope_level level; /* of the budgets to check */
 	bool has_role; /* for that level */
+	bool counts_any_loss; /* With the role, otherwise only a collapse is a conflict. */
 };
 
 /* Reads, into `arena`, the targets of the namespace or the region `scope` that may be in a budget,

@@ -480,7 +480,9 @@ find_override_harm(const struct edit *edit, struct state_view *view, uint64_t re
 	struct arena *arena = edit->request->arena;
 	const struct row_target *target = &edit->target;
 	const enum scope_level role = rbac_outermost_level(edit->request);
-	struct budget_edit change = { .key = target->key, .has_role = true };
+	struct budget_edit change = {
+		.key = target->key, .has_role = true, .counts_any_loss = true
+	};
 	struct budget_peers peers = { 0 };
 	struct diag diag = { 0 };
 	const char *harm = NULL;

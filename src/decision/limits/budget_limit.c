@@ -160,7 +160,7 @@ limit_granted(struct target_ctx *d, const struct budget_claim *previous,
 
 /* Floors */
 
-/* Returns the replicas that a person has fixed or added, or with which the target began. */
+/* Returns the replicas that someone else has fixed, or with which the target began. */
 static uint32_t
 protected_size(const struct target_ctx *d)
 {
@@ -169,7 +169,7 @@ protected_size(const struct target_ctx *d)
 	if (in->override != NULL)
 		return SCALE_REPLICAS_MAX;
 	/* A reduction of an unusable size would publish a count that no observation supports. */
-	if (in->observe || !limits_is_own_count(in, d->memory) || !row_size_is_usable(d->size))
+	if (in->observe || !row_size_is_usable(d->size))
 		return d->claim.size;
 	return d->claim.initial;
 }

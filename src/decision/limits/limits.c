@@ -72,7 +72,8 @@ own_max(const struct scale_input *in, const struct scale_memory *m)
 	return m->has_own_max ? MAX(m->own_max, min) : in->scheduled.usual_max;
 }
 
-bool
+/* Returns false if someone else has raised the current count above a ceiling. */
+static bool
 limits_is_own_count(const struct scale_input *in, const struct scale_memory *m)
 {
 	return in->desired <= own_max(in, m);

@@ -19,8 +19,6 @@ uint32_t limits_highest_count(const struct scale_input *in);
 uint32_t limits_stated_floor(const struct scale_input *in);
 /* Returns the sizes that a rule allows, if all replicas are Regent's own. */
 struct size_range limits_rule_range(const struct scale_input *in, const struct scale_rule *rule);
-/* Returns false if someone else has raised the current count above a ceiling. */
-bool limits_is_own_count(const struct scale_input *in, const struct scale_memory *memory);
 
 /* The bounds (bounds.c) */
 

@@ -49,6 +49,7 @@ static struct member {
 	struct fixture *f;
 	struct runtime rt;
 	struct replica replica;
+	uint64_t terms_ended; /* A test raises it to elect the member again. */
 	struct rpc *rpc;
 	struct windows *windows; /* this and the next five: set by start_*() */
 	struct prometheus *prometheus;
@@ -185,7 +186,7 @@ uint64_t
 cluster_term(const struct cluster *cluster)
 {
 	UNUSED(cluster);
-	return 1;
+	return 1 + m.terms_ended;
 }
 
 void

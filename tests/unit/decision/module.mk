@@ -18,6 +18,7 @@ decision_tests = \
 	tests/unit/decision/circuit/test_breaker_rules \
 	tests/unit/decision/circuit/test_rule_properties \
 	tests/unit/decision/limits/test_budget_division \
+	tests/unit/decision/limits/test_budget_limit \
 	tests/unit/decision/graph/test_call_graph \
 	tests/unit/decision/pipeline/test_cpu_surge \
 	tests/unit/decision/pipeline/test_events \
@@ -108,6 +109,7 @@ tests_unit_decision_circuit_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_breaker_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_limits_test_budget_limit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_limits_test_budget_division_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_graph_test_call_graph_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_cpu_surge_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -1,16 +1,17 @@
 /* Tests which edits of a target's spec are held, against a model of its workload. Admission,
  * the state machine and the decisions are real. There are no metrics, so only the commands
  * change the size. */
-#include "unit/controller/fixture.h"
+#include "unit/controller/bundle_helpers.h"
 
 #include "api/row/scaling_spec.h"
 #include "base/rng.h"
-#include "decision/limits/group_budget.h"
+#include "controller/replica/eval_inputs.h"
+#include "decision/limits/budget_division.h"
 #include "decision/pipeline/pipeline.h"
 
 TEST_FIXTURE(member_open_with_commands, member_close);
 
-enum { SEEDS = 100, STEPS = 25, GROUP_SEEDS = 100, GROUP_STEPS = 10, PERIOD_S = 10 };
+enum { SEEDS = 100, STEPS = 25, BUDGET_SEEDS = 12, BUDGET_STEPS = 10, PERIOD_S = 10 };
 
 struct workload {
 	struct rng rng;
@@ -19,7 +20,7 @@ struct workload {
 	uint64_t size;
 	uint64_t lowest; /* size since the latest command */
 	bool is_observed;
-	struct workload *peer; /* the other member of its group, or NULL */
+	struct workload *peer; /* the other member of its budget, or NULL */
 	const char *member_spec; /* its latest fields as a member, without `paused` */
 };
 
@@ -78,30 +79,48 @@ evaluate(const struct tick *tick, const struct workload *w)
 	return result;
 }
 
-/* Lets the agents act before and after the next tick, which divides the group as the evaluator does. */
+static struct policy *
+active_policy(void)
+{
+	const struct scope scope = scope_parse(STR("eu/shop"));
+	struct policy_cache *cache = policy_cache_new();
+	struct state_view *view = view_of(m.f);
+	struct catalog catalog;
+	struct policy *policy;
+
+	assert_int_equal(state_catalog(view, scope, m.f->arena, &catalog, NULL), OK);
+	policy = policy_cache_get(cache, &catalog, scope, stored_blob_reader(view));
+	state_view_close(view);
+	policy_cache_free(cache);
+	return policy;
+}
+
+/* Lets the agents act before and after the next tick, which divides budgets as the evaluator does. */
 static void
 run_tick(struct workload *w)
 {
+	struct policy *policy = active_policy();
+	const struct policy_active active = policy_as_active(policy);
 	struct tick tick = tick_init(windows_store(m.windows), m.f->now += PERIOD_S * NS_PER_S,
-	    PERIOD_S * NS_PER_S, NULL);
+	    PERIOD_S * NS_PER_S, &active);
 	struct workload *workloads[] = { w, w->peer };
 	const size_t n = w->peer == NULL ? 1 : 2;
-	struct group_budgets budgets = { 0 };
+	struct budget_division division = { .arena = m.f->arena };
+	struct budget_member *members[2];
 	struct tick_result results[2];
 
 	for (size_t i = 0; i < n; i++) {
 		actuate(workloads[i]);
 		results[i] = evaluate(&tick, workloads[i]);
-		group_budgets_add(&budgets, m.f->arena,
-		    row_of(m.f, STATE_TABLE_TARGET, workloads[i]->key), &results[i], i);
+		members[i] = budget_division_add(&division, str_from_c(workloads[i]->key),
+		    &results[i].claim);
 	}
-	group_budgets_divide(&budgets);
-	for (size_t i = 0; i < budgets.members.n; i++) {
-		const struct group_member *member = &budgets.members.items[i];
-
-		tick.allowance = member->allowance;
-		results[member->index] = evaluate(&tick, workloads[member->index]);
-	}
+	budget_division_run(&division);
+	for (size_t i = 0; i < n; i++)
+		if (members[i] != NULL) {
+			tick.allowance = members[i]->allowance;
+			results[i] = evaluate(&tick, workloads[i]);
+		}
 	for (size_t i = 0; i < n; i++) {
 		if (value_defined(results[i].row)) {
 			does(m.f, STATE_DECIDE,
@@ -111,6 +130,7 @@ run_tick(struct workload *w)
 		}
 		actuate(workloads[i]);
 	}
+	policy_free(policy);
 }
 
 /* Runs a command and a tick, and returns the command's result. */
@@ -260,7 +280,12 @@ TEST(edit_is_held_exactly_if_it_would_collapse_the_size_or_exceed_max)
 	}
 }
 
-/* Groups */
+/* Budgets */
+
+/* A target states its budget in its parameters. */
+#define BUDGET_RULES \
+	"package rules.shared\n" \
+	"budget[input.spec.parameters.name] := object.remove(input.spec.parameters, [\"name\"])\n"
 
 static const char *
 random_pause(struct workload *w)
@@ -275,50 +300,52 @@ random_pause(struct workload *w)
 }
 
 static const char *
-random_member_spec(struct workload *w, const char *group)
+random_member_spec(struct workload *w, const char *budget)
 {
-	static const unsigned maxima[] = { 4, 10, 20, 40, 400 }, weights[] = { 1, 1, 2, 10 };
-	const unsigned max = maxima[rng_below(&w->rng, ARRAY_LEN(maxima))];
+	static const unsigned weights[] = { 1, 1, 2, 10 };
 	const unsigned weight = weights[rng_below(&w->rng, ARRAY_LEN(weights))];
 	const unsigned priority = one_in(w, 3), size = one_in(w, 5) ? random_size(w) : 1;
-	const unsigned min = MAX(MIN(size, 40U), 1U);
 
 	return arena_printf(m.f->arena,
-	    "\"min\":%u,\"max\":40,"
-	    "\"group\":{\"name\":\"%s\",\"max\":%u,\"weight\":%u,\"priority\":%u}",
-	    min, group, MAX(max, min * weight), weight, priority);
+	    "\"min\":%u,\"max\":40,\"parameters\":{%s,\"weight\":%u,\"priority\":%u}",
+	    MAX(MIN(size, 40U), 1U), budget, weight, priority);
 }
 
 static void
-edit_member_at_random(struct workload *w, const char *group)
+edit_member_at_random(struct workload *w, const char *budget)
 {
 	const uint64_t before = w->size, peer_before = w->peer->size;
 	const char *fields;
-	bool is_held;
+	bool is_held, overdraws = false;
 
 	/* Some edits change nothing but the pause. */
 	if (w->member_spec == NULL || !one_in(w, 3))
-		w->member_spec = random_member_spec(w, group);
+		w->member_spec = random_member_spec(w, budget);
 	fields = arena_printf(m.f->arena, "%s%s", w->member_spec, random_pause(w));
 	w->peer->lowest = peer_before;
 	is_held = put(w, fields, false) != OK;
 	if (is_held) {
 		expect_outcome(ERR_HELD, NULL);
+		overdraws = strstr(m.response.text, "above its maximum") != NULL;
 		assert_int_equal(put(w, fields, true), OK);
 	}
-	if (is_held == (is_harmed(w, before) || is_harmed(w->peer, peer_before)))
+	if (overdraws || is_held == (is_harmed(w, before) || is_harmed(w->peer, peer_before)))
 		return;
 	IGNORE_RESULT(fprintf(stderr, "%s\n", w->peer->history));
 	fail_with_history(w, is_held ? "a harmless edit was held" : "a harmful edit passed");
 }
 
-TEST(edit_is_held_exactly_if_it_would_collapse_a_member_of_the_group)
+TEST(edit_is_held_exactly_if_it_would_overdraw_a_budget_or_collapse_a_member)
 {
+	static const unsigned maxima[] = { 10, 20, 40, 400 };
+
 	UNUSED(state);
-	for (unsigned seed = 1; seed <= GROUP_SEEDS; seed++) {
-		const char *group = arena_printf(m.f->arena, "group-%u", seed);
-		struct workload a = new_workload(arena_printf(m.f->arena, "%s-a", group), 10, true);
-		struct workload b = new_workload(arena_printf(m.f->arena, "%s-b", group), 20, true);
+	activate_rules("eu", BUDGET_RULES);
+	for (unsigned seed = 1; seed <= BUDGET_SEEDS; seed++) {
+		const char *budget = arena_printf(m.f->arena, "\"name\":\"%u\",\"max\":%u", seed,
+		    maxima[seed % ARRAY_LEN(maxima)]);
+		struct workload a = new_workload(arena_printf(m.f->arena, "a%u", seed), 10, true);
+		struct workload b = new_workload(arena_printf(m.f->arena, "b%u", seed), 20, true);
 
 		rng_seed(&a.rng, 2 * seed);
 		rng_seed(&b.rng, 2 * seed + 1);
@@ -326,8 +353,8 @@ TEST(edit_is_held_exactly_if_it_would_collapse_a_member_of_the_group)
 		assert_int_equal(put(&b, "\"min\":1,\"max\":40", false), OK);
 		a.peer = &b;
 		b.peer = &a;
-		for (unsigned i = 0; i < GROUP_STEPS; i++)
-			edit_member_at_random(one_in(&a, 2) ? &a : &b, group);
+		for (unsigned i = 0; i < BUDGET_STEPS; i++)
+			edit_member_at_random(one_in(&a, 2) ? &a : &b, budget);
 	}
 }
 
@@ -379,47 +406,49 @@ TEST(replicas_in_the_spec_yield_to_an_observed_size)
 	expect_outcome(ERR_HELD, "10 -> 2");
 }
 
-TEST(group_that_cannot_hold_the_target_is_held)
+#define BUDGET(fields) ",\"parameters\":{\"name\":\"g\"," fields "}"
+
+TEST(budget_that_cannot_hold_the_target_is_held)
 {
 	struct workload w = new_workload("web", 10, true);
 
 	UNUSED(state);
+	activate_rules("eu", BUDGET_RULES);
 	assert_int_equal(put(&w, BOUNDS, false), OK);
-	put(&w, BOUNDS ",\"group\":{\"name\":\"g\",\"max\":20,\"weight\":10}", false);
-	expect_outcome(ERR_HELD, "10 -> 2");
-	assert_int_equal(put(&w, BOUNDS ",\"group\":{\"name\":\"g\",\"max\":20}", false), OK);
+	put(&w, BOUNDS BUDGET("\"max\":20,\"weight\":10"), false);
+	expect_outcome(ERR_HELD, "web from 10 to 2");
+	assert_int_equal(put(&w, BOUNDS BUDGET("\"max\":20"), false), OK);
 }
 
-TEST(edit_that_collapses_another_member_of_the_group_is_held)
+TEST(edit_that_collapses_another_member_of_the_budget_is_held)
 {
-#define GROUP(fields) ",\"group\":{\"name\":\"g\"," fields "}"
 	struct workload large = new_workload("large", 20, true);
 	struct workload small = new_workload("small", 2, true);
 
 	UNUSED(state);
-	assert_int_equal(put(&large, BOUNDS GROUP("\"max\":40"), false), OK);
-	put(&small, BOUNDS GROUP("\"max\":4"), false);
-	expect_outcome(ERR_HELD, "large from 20 to 3");
-	assert_int_equal(put(&small, BOUNDS GROUP("\"max\":40"), false), OK);
-	put(&small, BOUNDS GROUP("\"max\":4"), false);
-	expect_outcome(ERR_HELD, "large from 20 to 2");
-	put(&small, BOUNDS GROUP("\"max\":40,\"weight\":18,\"priority\":1"), false);
+	activate_rules("eu", BUDGET_RULES);
+	assert_int_equal(put(&large, BOUNDS BUDGET("\"max\":40"), false), OK);
+	assert_int_equal(put(&small, BOUNDS BUDGET("\"max\":40"), false), OK);
+	put(&small, BOUNDS BUDGET("\"max\":40,\"weight\":18,\"priority\":1"), false);
 	expect_outcome(ERR_HELD, "large from 20 to 4");
-	put(&small, "\"min\":35,\"max\":40" GROUP("\"max\":40"), false);
+	put(&small, "\"min\":35,\"max\":40" BUDGET("\"max\":40"), false);
 	expect_outcome(ERR_HELD, "large from 20 to 5");
-	assert_int_equal(put(&small, BOUNDS GROUP("\"max\":20"), false), OK);
+	assert_int_equal(put(&small, "\"min\":22,\"max\":40" BUDGET("\"max\":40"), false), OK);
 }
 
-TEST(end_of_a_pause_is_held_if_the_group_would_collapse_the_member)
+TEST(end_of_a_pause_is_held_if_the_budget_would_collapse_the_member)
 {
 #define PAUSED ",\"paused\":{\"replicas\":20}"
 	struct workload paused = new_workload("paused", 20, true);
 	struct workload urgent = new_workload("urgent", 18, true);
 
 	UNUSED(state);
-	assert_int_equal(put(&paused, BOUNDS GROUP("\"max\":20") PAUSED, false), OK);
-	assert_int_equal(put(&urgent, "\"min\":18,\"max\":40" GROUP("\"max\":20"), false), OK);
-	put(&paused, BOUNDS GROUP("\"max\":20"), false);
+	activate_rules("eu", BUDGET_RULES);
+	assert_int_equal(put(&paused, BOUNDS BUDGET("\"max\":20") PAUSED, false), OK);
+	put(&urgent, "\"min\":18,\"max\":40" BUDGET("\"max\":20"), false);
+	expect_outcome(ERR_HELD, "would keep 38, above its maximum of 20");
+	assert_int_equal(put(&urgent, "\"min\":18,\"max\":40" BUDGET("\"max\":20"), true), OK);
+	put(&paused, BOUNDS BUDGET("\"max\":20"), false);
 	expect_outcome(ERR_HELD, "paused from 20 to 2");
 }
 

@@ -1,4 +1,4 @@
-/* Tests the evaluator's loop on a leader: CPU budgets, memory use and rollouts. */
+/* Tests the evaluator's loop on a leader: CPU budgets, memory use, shared budgets and rollouts. */
 #include "unit/controller/bundle_helpers.h"
 
 #include "controller/agents/registry.h"
@@ -359,6 +359,164 @@ TEST(many_targets_are_decided_in_little_memory)
 	buf_fini(&labels);
 }
 
+/* Shared budgets */
+
+enum { MEMBERS = 8, GPUS = 40, CONNECTIONS = 120, CALLS_PER_REPLICA = 10 };
+
+/* All members use one GPU for each replica, and every second one also uses 10 connections. */
+#define BUDGET_RULES \
+	"package rules.shared\n" \
+	"priority := input.spec.parameters.priority\n" \
+	"budget[\"GPUs\"] := {\"max\": 40, \"priority\": priority}\n" \
+	"budget[\"db\"] := {\"max\": 120, \"weight\": input.spec.parameters.pool, " \
+	"\"priority\": priority}\n"
+
+struct shared_budgets {
+	struct rng rng;
+	const char *keys[MEMBERS];
+	uint32_t needs[MEMBERS], running[MEMBERS];
+	int64_t reported_s;
+	bool has_faults;
+};
+
+static uint32_t
+desired_of(const char *key)
+{
+	return (uint32_t)wire_u64_or(row_of(m.f, STATE_TABLE_TARGET, key), "desired", 0);
+}
+
+static bool
+any_agent(void *arg, struct str key, struct str agent, uint64_t token)
+{
+	UNUSED(arg);
+	UNUSED(key);
+	UNUSED(agent);
+	UNUSED(token);
+	return true;
+}
+
+/* Reports the load and the sizes for each second that has passed. */
+static void
+report_members(struct shared_budgets *s)
+{
+	struct metric_bucket buckets[MEMBERS];
+
+	while (s->reported_s < now_ns / NS_PER_S - 1) {
+		const struct metric_report report = { .epoch = 1,
+			.agent = STR("gpus"),
+			.seq = (uint64_t)++s->reported_s,
+			.buckets = buckets,
+			.n_buckets = MEMBERS };
+
+		for (size_t i = 0; i < MEMBERS; i++) {
+			buckets[i] = (struct metric_bucket){ .start_s = s->reported_s,
+				.key = str_from_c(s->keys[i]),
+				.sums = { .requests = s->needs[i] * CALLS_PER_REPLICA } };
+			windows_update_observed(m.windows, STR("gpus"),
+			    json(m.f, "[{\"key\":\"%s\",\"replicas\":%u}]", s->keys[i],
+				s->running[i]),
+			    now_ns, any_agent, NULL);
+		}
+		IGNORE_RESULT(window_store_add(windows_store(m.windows), &report,
+		    s->reported_s + 1));
+	}
+}
+
+/* Runs half a second, in which the leader may change, and its proposal may or may not be committed.
+ * Replicas start at once, and take some seconds to stop. */
+static void
+step_members(struct shared_budgets *s)
+{
+	uint32_t gpus = 0, connections = 0;
+
+	now_ns += NS_PER_S / 2;
+	report_members(s);
+	fire_timer();
+	run_jobs();
+	if (s->has_faults && m.n_done < m.n_log && rng_below(&s->rng, 10) == 0) {
+		m.terms_ended++;
+		while (m.n_done < m.n_log)
+			log_fail(ERR_TIMEOUT, rng_below(&s->rng, 2) == 0);
+	}
+	log_apply_all();
+	m.n_log = m.n_done = 0;
+	for (size_t i = 0; i < MEMBERS; i++) {
+		uint32_t desired = desired_of(s->keys[i]);
+
+		if (desired > s->running[i] || rng_below(&s->rng, 20) == 0)
+			s->running[i] = desired;
+		gpus += s->running[i];
+		connections += s->running[i] * 10 * (i % 2);
+	}
+	assert_in_range(gpus, 0, GPUS);
+	assert_in_range(connections, 0, CONNECTIONS);
+}
+
+static void
+run_members(struct shared_budgets *s, int64_t seconds)
+{
+	for (int64_t end_ns = now_ns + seconds * NS_PER_S; now_ns < end_ns;)
+		step_members(s);
+}
+
+/* Checks that the sizes have settled, and that a member which lacks replicas finds no room. */
+static void
+check_settled(struct shared_budgets *s)
+{
+	uint32_t sizes[MEMBERS], gpus = 0, connections = 0;
+
+	for (size_t i = 0; i < MEMBERS; i++) {
+		sizes[i] = desired_of(s->keys[i]);
+		gpus += sizes[i];
+		connections += sizes[i] * 10 * (i % 2);
+	}
+	for (int step = 0; step < 100; step++) {
+		step_members(s);
+		for (size_t i = 0; i < MEMBERS; i++)
+			assert_int_equal(desired_of(s->keys[i]), sizes[i]);
+	}
+	/* The default tolerance lets a member stay a tenth below its need. */
+	for (size_t i = 0; i < MEMBERS; i++)
+		assert_true(sizes[i] * 11 >= s->needs[i] * 10 || gpus == GPUS ||
+		    (i % 2 == 1 && connections == CONNECTIONS));
+}
+
+TEST(budgets_hold_under_random_needs_across_slices_and_leaders)
+{
+	struct shared_budgets s = { .reported_s = now_ns / NS_PER_S };
+
+	rng_seed(&s.rng, 1);
+	for (size_t i = 0; i < MEMBERS; i++) {
+		s.keys[i] = arena_printf(m.f->arena, "ap/team%zu/deployment/t%zu", i % 3, i);
+		s.needs[i] = s.running[i] = 2;
+		does(m.f, STATE_PUT_TARGET,
+		    json(m.f,
+			"{\"key\":\"%s\",\"spec\":{\"min\":1,\"max\":30,\"replicas\":2,"
+			"\"metrics\":[{\"name\":\"request_rate\",\"per_replica\":%d}],"
+			"\"settings\":{\"scale_down\":{\"stabilization\":\"20s\"}},"
+			"\"parameters\":{\"priority\":%zu,\"pool\":%zu}}}",
+			s.keys[i], CALLS_PER_REPLICA, i / 3, 10 * (i % 2)));
+	}
+	activate_rules("ap", BUDGET_RULES);
+	m.replica.revision = status_of(m.f).revision;
+	run_members(&s, 90);
+	for (int phase = 0; phase < 6; phase++) {
+		object_cost_ns = phase % 2 * 35 * NS_PER_MS; /* A slice then has three targets. */
+		s.has_faults = true;
+		for (int change = 0; change < 25; change++) {
+			s.needs[rng_below(&s.rng, MEMBERS)] = 1 + (uint32_t)rng_below(&s.rng, 14);
+			run_members(&s, (int64_t)rng_below(&s.rng, 12));
+		}
+		s.has_faults = false;
+		run_members(&s, 240);
+		check_settled(&s);
+	}
+	object_cost_ns = 0;
+	for (size_t i = 0; i < MEMBERS; i++)
+		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", s.keys[i]));
+	advance_30_s();
+}
+
 /* Rollouts */
 
 enum { TARGETS = 20 };
@@ -377,19 +535,6 @@ struct scenario {
 	const char *keys[TARGETS];
 	uint64_t sizes[TARGETS]; /* replicas under the old version */
 };
-
-static const char *
-upload_bundle(struct str archive)
-{
-	char *hex = arena_alloc(m.f->arena, SHA256_HEX_SIZE);
-
-	sha256_hex(archive.p, archive.len, hex);
-	if (apply_body(m.f, STATE_PUT_CHUNK, json(m.f, "{\"sha256\":\"%s\",\"chunk\":0}", hex),
-		archive)
-		->code != OK)
-		fail_msg("%s", m.f->results->items[0].text);
-	return hex;
-}
 
 /* Starts a rollout from a version that returns `sizes` to one that returns
  * `replicas`. */

@@ -234,14 +234,14 @@ TEST(average_that_lags_behind_a_scale_out_hides_no_oscillation)
 
 TEST(reversals_with_a_cause_are_no_oscillation)
 {
-	enum { LOAD, FORECAST, SCHEDULE, GROUP, OVERRIDE, PUSH, GAUGE, N_CAUSES };
+	enum { LOAD, FORECAST, SCHEDULE, BUDGET, OVERRIDE, PUSH, GAUGE, N_CAUSES };
 
 	for (int cause = 0; cause < N_CAUSES; cause++)
 		for (int i = 0; i < 5; i++) {
 			set_load(2);
 			if (cause == GAUGE)
 				set_metrics("\"request_rate\":2,\"jobs\":7");
-			assert_string_equal(resize(cause == GROUP ? 5 : 2, 2), "");
+			assert_string_equal(resize(cause == BUDGET ? 5 : 2, 2), "");
 			if (cause == LOAD)
 				set_load(2.3);
 			target.spec.overridden = cause == OVERRIDE;

@@ -1,240 +1,309 @@
-/* Tests the division of a group's maximum, and the guard that applies it. */
-#include "unit/decision/pipeline/fixture.h"
+/* Tests the division of budgets, on claims that the tests state. */
+#include "decision/limits/budget_division.h"
 
-#include "decision/limits/group_budget.h"
+#include "base/rng.h"
+#include "unit/harness.h"
 
-enum { MEMBERS_MAX = 8 };
+enum { MEMBERS_MAX = 8, BUDGETS = 3 };
 
 struct member {
-	uint32_t min, held, wanted, weight, max;
+	uint32_t size, wanted, floor;
 	int priority;
-	const char *namespace;
+	double weights[BUDGETS]; /* 0 if it is not in that budget */
+	uint32_t stopping;
+	uint32_t overdraft; /* replicas of `size` that were not granted */
+	bool is_approved; /* Its floor may displace others. */
+	bool has_no_demand;
+	const char *scope;
+	double own_max; /* in place of that of the first budget, unless 0 */
+	bool overdraws; /* a result */
 };
 
-static void
-add(struct group_budgets *budgets, struct arena *arena, const struct member *m, size_t i)
+struct model {
+	double max[BUDGETS];
+	struct member m[MEMBERS_MAX];
+	size_t n;
+	enum scope_level level;
+};
+
+static struct budget_claim
+claim_of(struct arena *arena, const struct model *model, const struct member *m)
 {
-	const char *text = arena_printf(arena,
-	    "{\"key\": \"eu/%s/deployment/t%zu\", \"spec\": {\"group\": {\"name\": \"db\", "
-	    "\"max\": %u, \"weight\": %u, \"priority\": %d}}}",
-	    m->namespace == NULL ? "shop" : m->namespace, i, m->max, m->weight, m->priority);
-	struct value row;
+	static const char *const reasons[BUDGETS] = { "a", "b", "c" };
+	struct budget_claim claim = { .known = true,
+		.memberships = arena_array(arena, BUDGETS, sizeof(*claim.memberships)),
+		.size = m->size,
+		.held = m->size + m->stopping,
+		.wanted = m->wanted,
+		.demand = m->has_no_demand ? 0 : m->wanted,
+		.granted = m->size - m->overdraft };
 
-	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &row, NULL),
-	    OK);
-	group_budgets_add(budgets, arena, row,
-	    &(struct tick_result){ .grouped = true, .claim = { true, m->min, m->wanted, m->held } },
-	    i);
-}
+	for (size_t b = 0; b < BUDGETS; b++) {
+		double max = b == 0 && m->own_max != 0 ? m->own_max : model->max[b];
 
-/* Runs one tick, after which each member holds what it was allowed. */
-static void
-tick(struct member *members, size_t n)
-{
-	struct arena *arena = arena_new();
-	struct group_budgets budgets = { 0 };
-
-	for (size_t i = 0; i < n; i++)
-		add(&budgets, arena, &members[i], i);
-	group_budgets_divide(&budgets);
-	assert_int_equal(budgets.members.n, n);
-	for (size_t i = 0; i < n; i++) {
-		const struct group_member *divided = &budgets.members.items[i];
-		struct member *m = &members[divided->index];
-
-		m->held = divided->allowance.known ? (uint32_t)divided->allowance.replicas :
-						     m->wanted;
+		if (m->weights[b] != 0)
+			claim.memberships[claim.n_memberships++] = (struct budget_membership){
+				.level = model->level,
+				.package = STR("rules.test"),
+				.reason = str_from_c(reasons[b]),
+				.terms = { (int64_t)(max * BUDGET_UNIT),
+				    (int64_t)(m->weights[b] * BUDGET_UNIT), m->priority },
+				.floor = m->floor,
+				.approved = m->is_approved ? m->floor : 0,
+			};
 	}
-	arena_free(arena);
+	return claim;
 }
 
-#define EXPECT_TICK(members, a, b) \
+/* Runs one tick, after which each member has what it was allowed. */
+static void
+tick(struct model *model)
+{
+	struct budget_division division = { .arena = arena_new() };
+	struct budget_member *divided[MEMBERS_MAX];
+
+	for (size_t i = 0; i < model->n; i++) {
+		const struct member *m = &model->m[i];
+		struct budget_claim claim = claim_of(division.arena, model, m);
+
+		divided[i] = budget_division_add(&division,
+		    str_from_c(arena_printf(division.arena, "%s/deployment/t%zu",
+			m->scope == NULL ? "eu/shop" : m->scope, i)),
+		    &claim);
+	}
+	budget_division_run(&division);
+	for (size_t i = 0; i < model->n; i++) {
+		const struct row_allowance *allowance = &divided[i]->allowance;
+		struct member *m = &model->m[i];
+
+		m->size = (uint32_t)MIN(allowance->replicas, (uint64_t)m->wanted);
+		m->overdraft = m->size - (uint32_t)MIN(allowance->granted, (uint64_t)m->size);
+		m->overdraws = divided[i]->shares[0].overdraws;
+	}
+	arena_free(division.arena);
+}
+
+#define EXPECT_TICK(model, a, b) \
 	do { \
-		tick(members, 2); \
-		assert_int_equal((members)[0].held, a); \
-		assert_int_equal((members)[1].held, b); \
+		tick(&(model)); \
+		assert_int_equal((model).m[0].size, a); \
+		assert_int_equal((model).m[1].size, b); \
 	} while (0)
 
 TEST(simultaneous_growth_is_shared_fairly)
 {
-	struct member m[] = { { 1, 1, 20, 1, 12 }, { 1, 1, 20, 2, 12 } };
+	struct model x = { { 12 }, { { 1, 20, 1, 0, { 1 } }, { 1, 20, 1, 0, { 2 } } }, 2 };
 
-	EXPECT_TICK(m, 6, 3);
+	EXPECT_TICK(x, 6, 3);
+}
+
+TEST(weights_can_be_fractions)
+{
+	struct model x = { { 2 }, { { 1, 20, 1, 0, { 0.125 } }, { 1, 20, 1, 0, { 0.5 } } }, 2 };
+
+	EXPECT_TICK(x, 8, 2);
 }
 
 TEST(equal_priority_does_not_preempt)
 {
-	struct member m[] = { { 1, 1, 9, 1, 10 }, { 1, 8, 8, 1, 10 } };
+	struct model x = { { 10 }, { { 1, 9, 1, 0, { 1 } }, { 8, 8, 1, 0, { 1 } } }, 2 };
 
-	EXPECT_TICK(m, 2, 8);
-	EXPECT_TICK(m, 2, 8);
+	EXPECT_TICK(x, 2, 8);
+	EXPECT_TICK(x, 2, 8);
 }
 
-TEST(higher_priority_grows_after_the_lower_has_shrunk)
+TEST(higher_priority_grows_after_the_lower_has_stopped)
 {
-	struct member m[] = { { 3, 8, 8, 1, 10 }, { 1, 2, 9, 1, 10, 1 } };
+	struct model x = { { 10 }, { { 8, 8, 3, 0, { 1 } }, { 2, 9, 1, 1, { 1 } } }, 2 };
 
-	EXPECT_TICK(m, 3, 2);
-	EXPECT_TICK(m, 3, 7);
-	m[1].wanted = 4;
-	EXPECT_TICK(m, 3, 4);
-	EXPECT_TICK(m, 6, 4);
+	EXPECT_TICK(x, 3, 2);
+	x.m[0].stopping = 4;
+	EXPECT_TICK(x, 3, 3);
+	x.m[0].stopping = 0;
+	EXPECT_TICK(x, 3, 7);
+	x.m[1].wanted = 4;
+	EXPECT_TICK(x, 3, 4);
+	EXPECT_TICK(x, 6, 4);
 }
 
-TEST(lowest_maximum_applies_within_a_namespace)
+TEST(extra_replicas_delay_growth_and_evict_nobody)
 {
-	struct member m[] = { { 1, 1, 9, 1, 50 }, { 1, 1, 1, 1, 6 } };
+	struct model x = { { 10 }, { { 5, 6, 1, 0, { 1 } }, { 4, 4, 1, 1, { 1 }, 3 } }, 2 };
 
-	EXPECT_TICK(m, 5, 1);
-	m[1].namespace = "other";
-	EXPECT_TICK(m, 9, 1);
+	EXPECT_TICK(x, 5, 4);
+	x.m[1].wanted = 5; /* Its own extra replicas are not room either. */
+	x.m[0].wanted = 5;
+	EXPECT_TICK(x, 5, 4);
+	x.m[1].stopping = 0;
+	EXPECT_TICK(x, 5, 5);
 }
 
-static uint32_t
-units(const struct member *members, size_t n)
+TEST(scope_of_a_budget_ends_at_its_namespace_or_region)
 {
-	uint32_t sum = 0;
+	struct model x = { { 10 }, { { 1, 9, 1, 0, { 1 } }, { 1, 9, 1, 0, { 1 } } }, 2 };
+	struct model namespace, region, global;
 
-	for (size_t i = 0; i < n; i++)
-		sum += members[i].held * members[i].weight;
+	x.m[1].scope = "eu/other";
+	namespace = region = global = x;
+	EXPECT_TICK(namespace, 9, 9);
+	region.level = LEVEL_REGION;
+	EXPECT_TICK(region, 5, 5);
+	global.level = LEVEL_GLOBAL;
+	global.m[1].scope = "us/shop";
+	EXPECT_TICK(global, 9, 9);
+}
+
+TEST(lowest_maximum_limits_growth_but_cuts_nobody)
+{
+	struct model x = { { 12 }, { { 8, 10, 1, 0, { 1 } }, { 2, 2, 1, 0, { 1 } } }, 2 };
+
+	x.m[1].own_max = 4;
+	EXPECT_TICK(x, 8, 2);
+}
+
+TEST(only_an_approved_floor_displaces_a_peer)
+{
+	struct model x = { { 12 }, { { 6, 7, 1, 0, { 1 } }, { 10, 10, 10, 0, { 1 }, 0, 6 } }, 2 };
+
+	for (int i = 0; i < 3; i++) {
+		EXPECT_TICK(x, 6, 10);
+		assert_false(x.m[0].overdraws);
+		assert_true(x.m[1].overdraws);
+	}
+	x.m[1].is_approved = true;
+	EXPECT_TICK(x, 2, 10);
+	assert_false(x.m[1].overdraws);
+}
+
+TEST(overdraft_above_the_floor_is_cut_first)
+{
+	struct model x = { { 12 }, { { 8, 8, 1, 0, { 1 } }, { 10, 10, 1, 0, { 1 }, 0, 10 } }, 2 };
+
+	EXPECT_TICK(x, 8, 4);
+}
+
+TEST(new_member_of_a_higher_priority_makes_room_for_its_initial_size)
+{
+	struct model x = { { 12 }, { { 12, 12, 1, 0, { 1 } }, { 3, 3, 3, 1, { 1 }, 0, 3 } }, 2 };
+
+	EXPECT_TICK(x, 9, 3);
+	assert_int_equal(x.m[1].overdraft, 0);
+}
+
+TEST(nobody_is_preempted_for_replicas_that_cannot_start)
+{
+	/* The second budget is full, a replica weighs more than can be taken, or the overdraft of a
+	 * third member would swallow the room. */
+	struct model full = { { 10, 2 }, { { 8, 8, 1, 0, { 1 } }, { 2, 9, 1, 1, { 1, 1 } } }, 2 };
+	struct model heavy = { { 8 }, { { 4, 4, 1, 0, { 1 } }, { 1, 2, 1, 1, { 4 } } }, 2 };
+	struct model overdrawn = { { 10 },
+		{ { 8, 8, 1, 0, { 1 } }, { 2, 4, 1, 1, { 1 } },
+		    { 5, 5, 5, 0, { 1 }, 0, 5, false, true } },
+		3 };
+
+	EXPECT_TICK(full, 8, 2);
+	EXPECT_TICK(heavy, 4, 1);
+	EXPECT_TICK(overdrawn, 8, 2);
+}
+
+TEST(room_that_the_highest_priority_cannot_use_goes_to_the_next)
+{
+	struct model x = { { 12, 2 },
+		{ { 8, 8, 1, 0, { 1 } }, { 2, 5, 1, 1, { 1 } }, { 2, 20, 1, 2, { 1, 1 } } }, 3 };
+
+	EXPECT_TICK(x, 5, 2);
+	EXPECT_TICK(x, 5, 5);
+}
+
+/* Random needs */
+
+static double
+used(const struct model *model, size_t b)
+{
+	double sum = 0;
+
+	for (size_t i = 0; i < model->n; i++)
+		sum += (model->m[i].size + model->m[i].stopping) * model->m[i].weights[b];
 	return sum;
 }
 
-/* Checks one tick from `before` to `after`. */
-static void
-check_tick(const struct member *before, const struct member *after, size_t n)
+/* Returns true if all budgets of a member have room for one more of its replicas. */
+static bool
+has_room(const struct model *model, const struct member *m)
 {
-	uint32_t max = before->max, peak = 0;
-	int top = 0;
-
-	for (size_t i = 0; i < n; i++) {
-		peak += MAX(before[i].held, after[i].held) * before[i].weight;
-		if (before[i].wanted > before[i].held)
-			top = MAX(top, before[i].priority);
-	}
-	/* The maximum holds even if no scale-in takes effect. */
-	assert_true(peak <= MAX(max, units(before, n)));
-	for (size_t i = 0; i < n; i++) {
-		assert_in_range(after[i].held, after[i].min, after[i].wanted);
-		if (units(before, n) <= max && before[i].priority >= top)
-			assert_true(after[i].held >= MIN(before[i].held, before[i].wanted));
-	}
+	for (size_t b = 0; b < BUDGETS; b++)
+		if (m->weights[b] != 0 && used(model, b) + m->weights[b] > model->max[b])
+			return false;
+	return true;
 }
 
-TEST(random_groups_keep_the_invariants_and_settle)
+static struct model
+random_model(struct rng *rng)
 {
-	for (uint64_t seed = 0; seed < 1000; seed++) {
-		struct member m[MEMBERS_MAX], before[MEMBERS_MAX];
-		uint32_t max = 0;
+	static const double weights[] = { 0, 0, 1, 1, 2, 4, 0.25 };
+	struct model x = { .n = 1 + rng_below(rng, MEMBERS_MAX) };
+
+	for (struct member *m = x.m; m < x.m + x.n; m++) {
+		m->size = m->floor = (uint32_t)rng_below(rng, 3);
+		m->priority = (int)rng_below(rng, 3);
+		for (size_t b = 0; b < BUDGETS; b++)
+			m->weights[b] = weights[rng_below(rng, ARRAY_LEN(weights))];
+		m->weights[rng_below(rng, BUDGETS)] = 1;
+	}
+	for (size_t b = 0; b < BUDGETS; b++)
+		x.max[b] = used(&x, b) + (double)rng_below(rng, 40);
+	return x;
+}
+
+/* Runs a tick after which the removed replicas are still stopping, and checks it. */
+static void
+run_checked_tick(struct model *x, struct rng *rng)
+{
+	struct model before;
+
+	for (struct member *m = x->m; m < x->m + x->n; m++)
+		m->stopping = rng == NULL ? 0 : (uint32_t)rng_below(rng, m->stopping + 1);
+	before = *x;
+	tick(x);
+	for (size_t i = 0; i < x->n; i++) {
+		const struct member *old = &before.m[i];
+		struct member *m = &x->m[i];
+		bool has_preemptor = false;
+
+		assert_in_range(m->size, m->floor, m->wanted);
+		m->stopping += old->size - MIN(old->size, m->size);
+		for (size_t k = 0; k < x->n; k++)
+			has_preemptor |= before.m[k].priority > m->priority &&
+			    before.m[k].wanted > before.m[k].size;
+		assert_true(has_preemptor || m->size >= MIN(old->size, m->wanted));
+	}
+	for (size_t b = 0; b < BUDGETS; b++)
+		assert_true(used(x, b) <= x->max[b]);
+}
+
+TEST(random_needs_never_exceed_a_budget_and_then_settle)
+{
+	for (uint64_t seed = 0; seed < 3000; seed++) {
+		struct model x, settled;
 		struct rng rng;
-		size_t n;
 
 		rng_seed(&rng, seed);
-		n = 1 + rng_below(&rng, MEMBERS_MAX);
-		for (size_t i = 0; i < n; i++) {
-			uint32_t min = (uint32_t)rng_below(&rng, 3);
-
-			m[i] = (struct member){ .min = min,
-				.held = min + (uint32_t)rng_below(&rng, 6),
-				.wanted = min + (uint32_t)rng_below(&rng, 12),
-				.weight = 1 + (uint32_t)rng_below(&rng, 4),
-				.priority = (int)rng_below(&rng, 3) };
-			max += min * m[i].weight + (uint32_t)rng_below(&rng, 20);
+		x = random_model(&rng);
+		for (int step = 0; step < 8; step++) {
+			for (struct member *m = x.m; m < x.m + x.n; m++)
+				if (step == 0 || rng_below(&rng, 3) == 0)
+					m->wanted = m->floor + (uint32_t)rng_below(&rng, 12);
+			run_checked_tick(&x, &rng);
 		}
-		for (size_t i = 0; i < n; i++)
-			m[i].max = max;
-		for (int k = 0; k < 4; k++) {
-			memcpy(before, m, n * sizeof(*m));
-			tick(m, n);
-			check_tick(before, m, n);
+		for (int step = 0; step < 6; step++) {
+			settled = x;
+			run_checked_tick(&x, NULL);
 		}
-		assert_true(units(m, n) <= max);
-		for (size_t i = 0; i < n; i++) {
-			assert_int_equal(m[i].held, before[i].held);
-			/* No capacity that a member could use stays idle. */
-			assert_true(m[i].held == m[i].wanted || units(m, n) + m[i].weight > max);
+		for (size_t i = 0; i < x.n; i++) {
+			if (x.m[i].size != settled.m[i].size)
+				fail_msg("seed %llu does not settle", (unsigned long long)seed);
+			if (x.m[i].size != x.m[i].wanted && has_room(&x, &x.m[i]))
+				fail_msg("seed %llu leaves room unused", (unsigned long long)seed);
 		}
 	}
-}
-
-/* The pipeline */
-
-#define KEY "eu/shop/deployment/web"
-
-static void
-begin(struct fixture *w, const char *spec, const char *more)
-{
-	fixture_init(w, "package scaling\ndesired_replicas := 8", "{}", "{}");
-	w->row = fixture_json(w,
-	    arena_printf(w->arena,
-		"{\"key\": \"" KEY
-		"\", \"desired\": 6, \"decided\": {}, \"spec\": {\"max\": 50, \"group\": "
-		"{\"name\": \"db\", \"max\": 20, \"weight\": 2}, %s}%s}",
-		spec, more));
-	fixture_calls(w, "a", KEY, 60, 10, 0);
-	w->observed = (struct pipeline_observed){ true, 7, w->tick.tick_ns };
-}
-
-TEST(allowance_limits_the_target_and_is_replayed)
-{
-	struct fixture w;
-
-	begin(&w, "\"min\": 2", "");
-	w.tick.allowance = (struct row_allowance){
-		.known = true, .replicas = 4, .max = 20, .others = 12
-	};
-	fixture_target(&w);
-	assert_int_equal(w.result.desired, 4);
-	assert_string_equal(w.result.guard, "group");
-	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"), "group db"));
-	fixture_fini(&w);
-}
-
-TEST(claim_protects_what_a_group_may_not_take)
-{
-	static const struct {
-		const char *spec, *more;
-		uint32_t floor;
-	} cases[] = {
-		{ "\"min\": 2", "", 2 },
-		{ "\"min\": 0", "", 1 },
-		{ "\"min\": 2, \"mode\": \"observe\"", "", 7 },
-		{ "\"min\": 2", ", \"override\": {\"kind\": \"set\", \"replicas\": 6}", 6 },
-	};
-
-	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct fixture w;
-
-		begin(&w, cases[i].spec, cases[i].more);
-		fixture_target(&w);
-		assert_int_equal(w.result.claim.floor, cases[i].floor);
-		assert_int_equal(w.result.claim.held, 7);
-		fixture_fini(&w);
-	}
-}
-
-TEST(surge_replicas_count_against_the_group)
-{
-	struct fixture w;
-
-	begin(&w, "\"min\": 2", "");
-	w.observed.requested_known = true;
-	w.observed.requested = 6;
-	fixture_target(&w);
-	assert_int_equal(w.result.claim.held, 7);
-	fixture_fini(&w);
-}
-
-TEST(skipped_target_keeps_its_capacity)
-{
-	struct group_budgets budgets = { 0 };
-	struct fixture w;
-
-	begin(&w, "\"min\": 2", "");
-	group_budgets_add(&budgets, w.arena, w.row, NULL, 0);
-	add(&budgets, w.arena, &(struct member){ 1, 1, 30, 1, 20, 1 }, 1);
-	group_budgets_divide(&budgets);
-	assert_int_equal(budgets.members.items[0].allowance.replicas, 8);
-	assert_false(budgets.members.items[1].allowance.known);
-	fixture_fini(&w);
 }

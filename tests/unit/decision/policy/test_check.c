@@ -48,6 +48,15 @@ static const struct variant mistakes[] = {
 	{ SCALING "desired_replicas := input.@", "need", "spec.min", "cannot read input.need" },
 	{ RULES "n := input.need\n@[\"x\"] := n", "headroom", "at_most", "cannot read input.need" },
 	{ TRIP_IF "input.@ > 3", "need", "circuit.opens", "only targets" },
+	/* Budgets */
+	{ RULES "budget[\"x\"] := @", "12", "{\"max\": 12}", "{\"max\": 12}" },
+	{ RULES "budget[\"x\"] := {\"max\": 9, \"@\": input.spec.min}", "wieght", "weight", "`wieght`" },
+	{ RULES "budget[\"x\"] := {\"@\": 2}", "weight", "max", "no `max`" },
+	{ RULES "budget[\"x\"] := {\"max\": @}", "\"12\"", "12", "of type string" },
+	{ RULES "budget[\"x\"] := {\"max\": 2 * data.n[input.@]} if input.labels.a",
+	  "deployment", "region", "depends on the target" },
+	{ RULES "budget[@] := {\"max\": n} if n := data.n[input.labels.a]",
+	  "\"x\"", "input.labels.a", "depends on the target" },
 	/* States */
 	{ TRIP_IF "input.circuit.state == \"@\"", "half-open", "half_open", "`half_open`?" },
 	{ FLOOR_IF "input.circuits.db.state != \"@\"", "close", "closed", "`closed`?" },

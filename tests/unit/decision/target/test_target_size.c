@@ -453,16 +453,12 @@ TEST(start_of_a_period_keeps_what_someone_has_added_above_max)
 	fixture_fini(&w);
 }
 
-TEST(group_limits_a_raised_maximum)
+TEST(budget_limits_a_raised_maximum)
 {
 	struct fixture w;
 
-	fixture_init(&w, PER_10, "{}",
-	    ROW("50",
-		DURING("\"min\": 60, \"max\": 70",
-		    "") ", \"group\": {\"name\": \"db\", \"max\": 55}",
-		DECIDED));
-	w.tick.allowance = (struct row_allowance){ .known = true, .replicas = 55, .max = 55 };
+	fixture_init(&w, PER_10 "\npackage rules.db\nbudget[\"db\"] := {\"max\": 55}", "{}",
+	    ROW("50", DURING("\"min\": 60, \"max\": 70", ""), DECIDED));
 	assert_int_equal(follow(&w, 6, 900), 55);
 	fixture_fini(&w);
 }

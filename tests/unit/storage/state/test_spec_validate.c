@@ -82,10 +82,6 @@ TEST(invalid_target_error_names_field)
 	    "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
 	    "{\"a\":1}}}",
 	    "actuator: labels: names and values must be text");
-	expect_target_error(f,
-	    "{\"min\":2,\"max\":3,\"group\":{\"name\":\"db\","
-	    "\"max\":9,\"weight\":5}}",
-	    "group: min (2) times weight (5) is above the group's max (9)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
 	    "depends_on[0]: expected a string, got number");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"shop/deployment/web\"]}",

@@ -1,0 +1,125 @@
+"""Tests budgets that several teams share, with real controllers, an agent and its plugin."""
+import json
+
+import pytest
+from harness.fleet import OK, REFUSED, run_regent, wait_until, write
+from harness.scripted_site import started_site
+
+# Each test has a budget of its own, which the label `pool` names.
+RULES = """package rules.pools
+
+default priority := 0
+
+priority := data.external.pools[input.labels.pool].priorities[input.namespace]
+
+budget[input.labels.pool] := {
+	"max": data.external.pools[input.labels.pool].max,
+	"weight": object.get(input.spec, ["parameters", "weight"], 1),
+	"priority": priority,
+}
+"""
+POOLS = {
+    "moving": {"max": 12, "priorities": {"web": 1}},
+    "guarded": {"max": 12},
+    "shrinking": {"max": 20},
+    "zero": {"max": 4},
+}
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    with started_site(tmp_path_factory.mktemp("budgets")) as site:
+        write(f"{site.folder}/bundle", "pools.rego", RULES)
+        put_pools(site, POOLS, "--create-region")
+        site.fleet.regent_json("bundle", "push", f"{site.folder}/bundle", "--region", "eu")
+        yield site
+
+
+def put_pools(site, pools, *options, expect=OK):
+    result = site.fleet.regent(
+        "data", "put", "pools", "-", "--region", "eu", *options, stdin=json.dumps(pools)
+    )
+    assert result.code == expect, result
+    return result
+
+
+def start(site, name, pool, size, **spec):
+    workload = site.add(name)
+    workload.start(size, wanted=size, max=20, labels={"pool": pool}, **spec)
+    return workload
+
+
+def test_replicas_move_to_the_higher_priority_within_the_budget(site):
+    batch, web = start(site, "batch", "moving", 8), start(site, "web", "moving", 2)
+    batch.wanted = 20
+    batch.wait_decided(10)
+    web.wanted = 7
+    web.wait_decided(7)
+    batch.wait_decided(5)
+    batch.wait_problem("target_at_max", "is starved at 5 replicas by a budget")
+    batch.wait_explained("moving (eu: pools.rego:7)")
+
+    sizes = {batch.name: 8, web.name: 2}
+    with open(f"{site.folder}/log", encoding="utf-8") as log:
+        for row in (json.loads(line) for line in log if line.endswith("\n")):
+            if row["event"] == "request" and row.get("resource") in sizes and "desired" in row:
+                sizes[row["resource"]] = row["desired"]
+                assert sum(sizes.values()) <= 12, sizes
+    replayed = site.fleet.regent_json("policy", "replay", "--exact", "--region", "eu")
+    assert replayed["decisions"] >= 3 and replayed["differing"] == 0, replayed
+
+
+def test_team_takes_no_replicas_from_another_namespace(site):
+    victim, own = start(site, "victim", "guarded", 7), start(site, "greedy", "guarded", 3)
+    scope = "--region", "eu", "--namespace", "greedy"
+    site.fleet.regent_json("auth", "role", "grant", "team", "author", *scope)
+    login = ["--server", f"127.0.0.1:{site.fleet.any().admin_port}", "-t", "60s"]
+    login += ["--pki-dir", site.fleet.issue("operator/team")]
+    spec = own.show()["spec"]
+
+    def put(key=own.key, **edits):
+        stdin = json.dumps(spec | edits)
+        return run_regent("target", "put", key, "-", "--approve", "mine", *login, stdin=stdin)
+
+    for result in (
+        put(min=6),
+        put(paused={"replicas": 6}),
+        put(parameters={"weight": 2}),
+        put("eu/greedy/group/second", min=3),
+        run_regent("target", "override", own.key, "--replicas", "6", *login),
+    ):
+        assert result.code != OK and "other members leave" in result.err, result
+        assert "victim" not in result.err
+
+    # Admission cannot know what another autoscaler will do.
+    assert put(mode="observe").code == OK
+    own.resize(15)
+    own.wait_problem("rule_violated", "has a maximum of 12, but its members keep 22")
+    victim.wanted = 9
+    victim.wait_problem("target_at_max", "is starved at 7")
+    assert victim.writes() == []
+
+    # The region's author can make room for it.
+    victim.wanted = 7
+    own.resize(3)
+    own.put("--approve", "agreed", min=7, max=20, labels={"pool": "guarded"})
+    own.wait_decided(7)
+    victim.wait_decided(5)
+
+
+def test_dry_run_divides_a_smaller_budget(site):
+    members = [start(site, name, "shrinking", 10) for name in ("left", "right")]
+    result = put_pools(site, POOLS | {"shrinking": {"max": 10}}, expect=REFUSED)
+    assert f"{members[0].key}: replicas 10 -> 5" in result.err, result
+    put_pools(site, POOLS | {"shrinking": {"max": 16}})
+    for member in members:
+        member.wait_decided(8)
+
+
+def test_member_that_is_starved_at_zero_is_reported(site):
+    start(site, "holder", "zero", 4)
+    idle = site.add("idle")
+    idle.start(0, wanted=0, min=0, labels={"pool": "zero"}, settings={"scale_to_zero": True})
+    idle.wanted = 3
+    idle.wait_problem("target_at_max", "is starved at 0 replicas by a budget")
+    assert idle.writes() == []

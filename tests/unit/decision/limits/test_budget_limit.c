@@ -1,0 +1,260 @@
+/* Tests the claim that `budget` rules give a target, and the limit from its allowance. */
+#include "unit/decision/pipeline/fixture.h"
+
+#define KEY "eu/shop/deployment/web"
+#define GLOBAL "# scope *\n"
+#define REGION "# scope eu\n"
+#define TEAM "# scope eu/shop\n"
+#define DB "package rules.db\n" REGION "budget[\"db\"] := {\"max\": 20, \"weight\": 2}"
+#define OTHER(scope, rule) "\npackage rules.other\n" scope rule
+/* The target has 6 replicas, and needs 8. A team created it long ago. */
+#define ROW(spec, more) \
+	"{\"key\": \"" KEY "\", \"desired\": 6, \"tick\": 5, \"changed\": {\"time\": 1}, " \
+	"\"decided\": {}, \"spec\": {\"max\": 50, " \
+	"\"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 10}], " spec "}" more "}"
+#define MIN_2 "\"min\": 2"
+
+static void
+begin(struct fixture *w, const char *rules, const char *row)
+{
+	fixture_init(w, rules, "{}", row);
+	fixture_calls(w, "a", KEY, 60, 80, 0);
+	w->observed = (struct pipeline_observed){ true, 6, w->tick.tick_ns };
+}
+
+/* Runs a tick at the same load, with the gauge `jobs` unless that is negative. */
+static void
+run(struct fixture *w, double jobs)
+{
+	const struct metric_gauge gauge = { .name = STR("jobs"), .value = jobs };
+
+	w->observed.at_ns = w->tick.tick_ns;
+	fixture_target(w);
+	for (int64_t s = fixture_now(w) - 10; s < fixture_now(w); s++)
+		fixture_report(w, "a",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = s,
+			.sums = { .requests = 80 },
+			.gauges = &gauge,
+			.n_gauges = jobs < 0 ? 0 : 1 });
+}
+
+static void
+allow(struct fixture *w, uint64_t replicas)
+{
+	w->tick.allowance = (struct row_allowance){
+		.known = true, .replicas = replicas, .granted = UINT64_MAX
+	};
+}
+
+static void
+set_field(struct fixture *w, const char *name, const char *json)
+{
+	w->row = value_object_with(w->arena, w->row, value_string_c(name), fixture_json(w, json));
+}
+
+TEST(allowance_limits_the_target_and_is_replayed)
+{
+	struct fixture w;
+
+	begin(&w, DB, ROW(MIN_2, ""));
+	allow(&w, 4);
+	fixture_target(&w);
+	assert_int_equal(w.result.desired, 4);
+	assert_int_equal(w.result.claim.wanted, 8);
+	assert_string_equal(w.result.guard, "budget");
+	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
+	    "the rule \"db\" (eu: policy.rego:3) has a budget of 20, with room for 4"));
+	fixture_fini(&w);
+}
+
+TEST(whole_budget_limits_a_target_without_an_allowance)
+{
+	struct fixture w;
+
+	begin(&w, "package rules.db\nbudget[\"db\"] := {\"max\": 0.7, \"weight\": 0.1}",
+	    ROW(MIN_2, ""));
+	fixture_target(&w);
+	assert_int_equal(w.result.desired, 7);
+	fixture_fini(&w);
+}
+
+TEST(floor_depends_on_its_source)
+{
+	static const struct {
+		const char *rules, *row;
+		uint32_t floor, approved;
+	} cases[] = {
+		{ DB, ROW(MIN_2, ""), 2, 0 },
+		{ DB, ROW(MIN_2, ", \"author_level\": 1"), 2, 2 },
+		{ DB, ROW("\"min\": 0", ""), 1, 0 },
+		{ DB, ROW(MIN_2 ", \"mode\": \"observe\"", ", \"author_level\": 2"), 6, 0 },
+		{ DB, ROW(MIN_2, ", \"override\": {\"kind\": \"set\", \"replicas\": 6}"), 6, 0 },
+		{ DB OTHER(TEAM, "at_least[\"x\"] := 5"), ROW(MIN_2, ""), 2, 0 },
+		{ DB OTHER(TEAM, "no_scale_in contains \"x\""), ROW(MIN_2, ""), 2, 0 },
+		{ DB OTHER(TEAM, "at_least[\"x\"] := input.labels"), ROW(MIN_2, ""), 2, 0 },
+		{ DB OTHER(REGION, "at_least[\"x\"] := 5"), ROW(MIN_2, ""), 5, 5 },
+		{ DB OTHER(GLOBAL, "no_scale_in contains \"x\""), ROW(MIN_2, ""), 6, 0 },
+		/* A floor that rests on missing data displaces nobody. */
+		{ DB OTHER(REGION, "at_least[\"x\"] := 5 if not input.metrics.jobs"),
+		    ROW(MIN_2, ""), 5, 0 },
+		/* The failed package may have been a floor. */
+		{ DB OTHER(GLOBAL, "at_least[\"x\"] := input.labels"), ROW(MIN_2, ""), 6, 0 },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		begin(&w, cases[i].rules, cases[i].row);
+		allow(&w, 0);
+		fixture_target(&w);
+		if (w.result.claim.memberships[0].floor != cases[i].floor ||
+		    w.result.claim.memberships[0].approved != cases[i].approved)
+			fail_msg("case %zu: floor %u, approved %u", i,
+			    w.result.claim.memberships[0].floor,
+			    w.result.claim.memberships[0].approved);
+		assert_true(w.result.claim.is_observed || w.result.desired == cases[i].floor);
+		fixture_fini(&w);
+	}
+}
+
+TEST(extra_replicas_count_until_nobody_observes_them)
+{
+	struct fixture w;
+
+	begin(&w, DB, ROW(MIN_2, ""));
+	allow(&w, 6);
+	w.observed.requested_known = true;
+	w.observed.requested = 6;
+	w.observed.replicas = 8;
+	run(&w, -1);
+	assert_int_equal(w.result.claim.held, 8);
+	w.observed.known = false;
+	run(&w, -1);
+	assert_int_equal(w.result.claim.held, 6);
+	fixture_fini(&w);
+}
+
+TEST(member_that_loses_a_metric_keeps_its_terms_and_its_size)
+{
+	static const char *const rules[] = {
+		"package rules.db\nbudget[\"db\"] := {\"max\": 20, \"priority\": 3} if input.metrics.jobs",
+		"package rules.db\nbudget[\"db\"] := {\"max\": 20, \"priority\": "
+		"object.get(input.metrics, \"jobs\", 0)}",
+		/* This package fails without the metric. */
+		"package rules.db\nbudget[\"db\"] := {\"max\": 20, \"priority\": "
+		"object.get(input.metrics, \"jobs\", \"none\")}",
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+		struct fixture w;
+
+		begin(&w, rules[i], ROW(MIN_2, ""));
+		set_field(&w, "override", "{\"kind\": \"set\", \"replicas\": 6}");
+		for (int k = 0; k < 8; k++)
+			run(&w, 3);
+		set_field(&w, "override", "null");
+		allow(&w, 6);
+		for (int k = 0; k < 12; k++)
+			run(&w, -1);
+		for (uint64_t allowance = 2; allowance <= 8; allowance += 6) {
+			allow(&w, allowance);
+			run(&w, -1);
+			assert_int_equal(w.result.claim.n_memberships, 1);
+			assert_int_equal(w.result.claim.memberships[0].terms.priority, 3);
+			assert_int_equal(w.result.desired, 6);
+		}
+		for (int k = 0; k < 12; k++)
+			run(&w, 3);
+		assert_int_equal(w.result.desired, 8);
+		fixture_fini(&w);
+	}
+}
+
+TEST(edit_of_a_team_gains_no_granted_replicas)
+{
+	static const struct {
+		const char *parameters, *author_level;
+		uint32_t granted;
+	} cases[] = {
+		{ "{\"a\": 3}", "0", 2 },
+		{ "{\"a\": 1, \"b\": 1}", "0", 0 },
+		{ "{\"a\": 0.5}", "0", 6 },
+		{ "{\"a\": 3, \"b\": 1}", "1", 6 },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		begin(&w,
+		    "package rules.db\n" REGION
+		    "budget[name] := {\"max\": 20, \"weight\": n} if some name, n in "
+		    "input.spec.parameters",
+		    ROW(MIN_2 ", \"parameters\": {\"a\": 1}", ""));
+		allow(&w, 6);
+		run(&w, -1);
+		assert_int_equal(w.result.claim.granted, 6);
+		set_field(&w, "spec",
+		    arena_printf(w.arena, "{\"min\": 2, \"max\": 50, \"parameters\": %s}",
+			cases[i].parameters));
+		set_field(&w, "author_level", cases[i].author_level);
+		set_field(&w, "changed",
+		    arena_printf(w.arena, "{\"time\": %lld}", (long long)w.tick.tick_ns));
+		run(&w, -1);
+		assert_int_equal(w.result.claim.granted, cases[i].granted);
+		fixture_fini(&w);
+	}
+}
+
+TEST(initial_size_is_not_cut_until_it_was_granted)
+{
+	struct fixture w;
+
+	begin(&w, DB, ROW(MIN_2, ""));
+	set_field(&w, "decided", "null");
+	for (int k = 0; k < 3; k++) {
+		allow(&w, 6);
+		w.tick.allowance.granted = 4;
+		run(&w, -1);
+		assert_int_equal(w.result.claim.memberships[0].floor, 6);
+		assert_int_equal(w.result.claim.granted, k == 0 ? 0 : 4);
+	}
+	allow(&w, 6);
+	run(&w, -1);
+	run(&w, -1);
+	assert_int_equal(w.result.claim.memberships[0].floor, 2);
+	fixture_fini(&w);
+}
+
+TEST(unusable_result_fails_its_package)
+{
+	static const char *const cases[][2] = {
+		{ "budget[\"a\"] := input.spec.min", "a value of type number" },
+		{ "budget[\"a\"] := input.labels", "no `max`" },
+		{ "budget[\"a\"] := {\"max\": 1, input.kind: 2}", "unknown field `deployment`" },
+		{ "budget[\"a\"] := {\"max\": 9, \"weight\": input.kind}",
+		    "`weight` of type string" },
+		{ "budget[\"a\"] := {\"max\": 9, \"weight\": 1 - input.spec.min}",
+		    "the weight -1" },
+		{ "budget[\"a\"] := {\"max\": 9, \"priority\": 1 / input.spec.min}",
+		    "priority 0.5" },
+		{ "budget[\"a\"] := {\"max\": 9}\nbudget[\"a\"] := {\"max\": 9, \"weight\": 2}",
+		    "two weights" },
+		{ "budget[format_int(n, 10)] := {\"max\": 9} if some n in numbers.range(1, 9)",
+		    "in 9 budgets" },
+		{ "budget[sprintf(\"%0200d\", [1])] := {\"max\": 9}", "more than 120 bytes" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct arena *arena = arena_new();
+		struct fixture w;
+
+		begin(&w, arena_printf(arena, "package rules.db\n%s", cases[i][0]), ROW(MIN_2, ""));
+		fixture_target(&w);
+		assert_int_equal(w.result.rules.failures.n, 1);
+		if (strstr(w.result.rules.failures.items[0].text, cases[i][1]) == NULL)
+			fail_msg("%s", w.result.rules.failures.items[0].text);
+		fixture_fini(&w);
+		arena_free(arena);
+	}
+}
