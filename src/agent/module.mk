@@ -103,6 +103,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/scale.h \
 	src/agent/kubernetes/shared_pods.c \
 	src/agent/kubernetes/shared_pods.h \
+	src/agent/kubernetes/stopping_pods.c \
+	src/agent/kubernetes/stopping_pods.h \
 	src/agent/kubernetes/workload_state.c \
 	src/agent/kubernetes/workload_state.h \
 	src/agent/kubernetes/workloads.c \

@@ -382,7 +382,8 @@ def test_replica_survives_a_killed_hook_and_drain_has_a_deadline(site):
     assert site.pid(0) == pid and not site.pid(1)
     site.wait_serving(0)
     _, response = hold_request(site, 0)
-    scale_until(site, 0, lambda _: not site.pid(0))
+    scale_until(site, 0, lambda counts: (counts["replicas"], counts.get("stopping")) == (0, 1))
+    scale_until(site, 0, lambda counts: not site.pid(0) and "stopping" not in counts)
     assert response.result() == 502
 
 

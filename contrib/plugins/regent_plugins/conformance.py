@@ -235,7 +235,8 @@ def require_counts(result):
         "an existing resource must have replicas",
         result,
     )
-    require_members(result, is_count, "an integer of at least 0", "replicas", "requested", "ready")
+    counts = "replicas", "requested", "ready", "stopping"
+    require_members(result, is_count, "an integer of at least 0", *counts)
     require_members(result, is_text, "a text", "autoscaler", "deploying", "problem")
     require_bounds(result)
 

@@ -96,6 +96,7 @@ class Job:
 
     spec: dict
     allocations: list
+    stopping: list  # The allocations that it no longer wants. Those of a lost node are not listed.
     deployment: dict
     scaling: dict  # The groups' scaling events. They are read only after a failed deployment.
 
@@ -133,6 +134,7 @@ class Job:
         return (
             not self.is_deploying()
             and not self.has_old_allocations()
+            and not self.stopping
             and all(
                 len(self.placed(group["Name"])) == group["Count"]
                 for group in self.spec["TaskGroups"]
@@ -214,11 +216,13 @@ class Plugin:
     def read(self, namespace, name):
         # In this order, allocations of the current version imply that its deployment is seen.
         spec = call(self.client.job, namespace, name)
-        allocations = [
+        live = [
             each
             for each in call(self.client.job, namespace, name, "allocations")
-            if each["DesiredStatus"] == "run" and each["ClientStatus"] in ("pending", "running")
+            if each["ClientStatus"] in ("pending", "running")
         ]
+        allocations = [each for each in live if each["DesiredStatus"] == "run"]
+        stopping = [each for each in live if each["DesiredStatus"] != "run"]
         deployment = call(self.client.job, namespace, name, "deployment") or {}
         if deployment.get("JobCreateIndex") != spec["CreateIndex"]:
             deployment = {}  # It belongs to a purged job of the same name.
@@ -227,7 +231,7 @@ class Plugin:
             if deployment.get("Status") == "failed"
             else {}
         )
-        return Job(spec, allocations, deployment, scaling)
+        return Job(spec, allocations, stopping, deployment, scaling)
 
     def read_indexes(self, namespace):
         """Returns the indexes of each job, which show a change. Forgets the changed jobs."""
@@ -275,6 +279,8 @@ class Plugin:
             **bounds(group),
             **autoscaler(group),
         }
+        if stopping := sum(each["TaskGroup"] == name for each in job.stopping):
+            result["stopping"] = stopping
         if job.failed_scaling(name):
             # Nomad no longer maintains the count. Without it, missing replicas are drift.
             del result["requested"]

@@ -182,6 +182,7 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 			.replicas = wire_u64(arena, target->observed),
 			.requested = requested_value(target, arena),
 			.ready = target_ready_value(target, arena),
+			.stopping = count_unless(arena, target->stopping, 0),
 			.min = count_unless(arena, target->platform_min, 0),
 			.max = count_unless(arena, target->platform_max, UINT64_MAX),
 			.correction_time = count_unless(arena, (uint64_t)target->correction_ns, 0),

@@ -294,6 +294,7 @@ hook_read_counts(struct value v, struct wire_counted *ret, struct diag *diag)
 	if (counts.min > counts.max)
 		return err_set(diag, ERR_INVAL, "min exceeds max");
 	if (counts.replicas > SCALE_REPLICAS_MAX || counts.min > SCALE_REPLICAS_MAX ||
+	    counts.stopping > SCALE_REPLICAS_MAX ||
 	    (counts.ready != ACTUATOR_READY_UNKNOWN && counts.ready > SCALE_REPLICAS_MAX) ||
 	    (counts.requested != ACTUATOR_READY_UNKNOWN && counts.requested > SCALE_REPLICAS_MAX))
 		return err_set(diag, ERR_INVAL, "a replica count exceeds %d", SCALE_REPLICAS_MAX);

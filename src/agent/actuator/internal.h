@@ -145,6 +145,7 @@ struct managed_target {
 	char *observe_error; /* NULL if no observation has failed; "" after a recovery. */
 	int64_t unobserved_ns, failure_logged_ns; /* Monotonic; 0 while observations succeed. */
 	uint64_t observed; /* The existing replicas. */
+	uint64_t stopping; /* Further replicas, which are being stopped. */
 	uint64_t requested, ready; /* Either may be ACTUATOR_READY_UNKNOWN. */
 	uint64_t platform_min, platform_max; /* 0 and UINT64_MAX if the platform has none. */
 	int64_t observed_ns, observed_mono_ns;

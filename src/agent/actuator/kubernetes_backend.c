@@ -99,6 +99,7 @@ observe(struct managed_target *target)
 	    &(struct wire_counted){ .replicas = workload->existing,
 		.requested = workload->requested,
 		.ready = workload->ready,
+		.stopping = workload->stopping,
 		.max = UINT64_MAX },
 	    false);
 	reconciler_run(target);

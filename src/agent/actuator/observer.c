@@ -92,6 +92,7 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	set_phase(target,
 	    overlapped || target_is_scaling(target) ? OBSERVATION_OUTDATED : OBSERVATION_CURRENT);
 	target->observed = counts->replicas;
+	target->stopping = counts->stopping;
 	target->requested = counts->requested;
 	target->platform_min = counts->min;
 	target->platform_max = counts->max;

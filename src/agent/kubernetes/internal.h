@@ -3,6 +3,7 @@
 
 #include "agent/kubernetes/objects.h"
 #include "agent/kubernetes/pods.h"
+#include "agent/kubernetes/stopping_pods.h"
 #include "agent/kubernetes/workloads.h"
 #include "kubernetes/client/discovery.h"
 #include "kubernetes/client/informer.h"
@@ -53,6 +54,7 @@ struct workload_entry {
 	bool polled; /* It depends on state that has no change notification. */
 	char *shares_pods_with; /* The key of another autoscaled workload, or NULL. */
 	int64_t stalled_ns; /* Since when a StatefulSet should create a pod; monotonic, or 0. */
+	struct departures departures;
 
 	struct resource_watch *watch; /* NULL until the kind is resolved. */
 	char *reference; /* Set with `watch`. */

@@ -14,6 +14,7 @@ enum { MESSAGE_MAX = 300 }; /* bytes kept of the scheduler's message */
 struct posting_list {
 	LIST_HEAD(, posting) postings;
 	size_t n;
+	size_t n_terminating; /* pods; only in the list of a namespace */
 	char key[]; /* NAMESPACE, or NAMESPACE,LABEL=VALUE */
 };
 
@@ -51,10 +52,16 @@ pod_resource_name(enum pod_resource resource)
 	return resource == POD_CPU ? "cpu" : "memory";
 }
 
+static bool
+is_finished(const struct pod *pod)
+{
+	return pod->phase == POD_SUCCEEDED || pod->phase == POD_FAILED;
+}
+
 bool
 pod_is_active(const struct pod *pod)
 {
-	return !pod->terminating && pod->phase != POD_SUCCEEDED && pod->phase != POD_FAILED;
+	return !pod->terminating && !is_finished(pod);
 }
 
 /* The label index */
@@ -126,6 +133,12 @@ label_set_intern(struct pod_cache *cache, struct value object)
 		    valid ? labels.val.len : 0);
 	buf_fini(&key);
 	return set;
+}
+
+static struct posting_list *
+namespace_list(const struct label_set *set)
+{
+	return set->postings[set->labels.len].list;
 }
 
 static void
@@ -356,6 +369,7 @@ on_deleted(void *owner, struct str key)
 	if (cached == NULL)
 		return;
 	LIST_REMOVE(cached, link);
+	namespace_list(cached->set)->n_terminating -= cached->pod.terminating;
 	if (LIST_EMPTY(&cached->set->pods))
 		label_set_free(cache, cached->set);
 	mem_free(cached);
@@ -374,6 +388,7 @@ on_upsert(void *owner, struct str key, struct value object)
 	builder.pod.version = builder_text(&builder,
 	    k8s_string(object, "metadata.resourceVersion"));
 	builder.pod.terminating = k8s_string(object, "metadata.deletionTimestamp").len != 0;
+	builder.pod.grace_end_ms = time_ms(object, "metadata.deletionTimestamp");
 	cost_parse(&builder, k8s_field(object, "metadata.annotations"));
 	spec_parse(&builder, k8s_field(object, "spec"));
 	status_parse(&builder, k8s_field(object, "status"));
@@ -381,6 +396,7 @@ on_upsert(void *owner, struct str key, struct value object)
 	on_deleted(cache, str_from_c(own_key));
 	cached->set = label_set_intern(cache, object);
 	LIST_INSERT_HEAD(&cached->set->pods, cached, link);
+	namespace_list(cached->set)->n_terminating += cached->pod.terminating;
 	map_put(&cache->pods, str_from_c(own_key), cached);
 	arena_reset(cache->scratch);
 }
@@ -414,9 +430,11 @@ pod_cache_free(struct pod_cache *cache)
 /* Selection */
 
 bool
-pod_cache_is_started(const struct pod_cache *cache)
+pod_cache_has_terminating(const struct pod_cache *cache, const char *namespace)
 {
-	return cache->informer != NULL;
+	const struct posting_list *list = map_get(&cache->index, str_from_c(namespace));
+
+	return list != NULL && list->n_terminating != 0;
 }
 
 /* Returns the shortest posting list that has every match, or NULL if there is none. */
@@ -487,11 +505,16 @@ pod_cache_summarize(struct pod_cache *cache, const char *namespace, const char *
 {
 	struct pod_summary summary = { 0 };
 	struct pod_list pods = { 0 };
+	int64_t overdue_ms = clock_wall_ns() / NS_PER_MS - POD_KILL_MS;
 	enum err e = pod_cache_select(cache, cache->scratch, namespace, selector, &pods, diag);
 
 	for (size_t i = 0; i < pods.n; i++) {
 		const struct pod *pod = pods.items[i];
 
+		if (pod->terminating && pod->grace_end_ms < overdue_ms)
+			summary.overdue++;
+		else if (pod->terminating && !is_finished(pod))
+			summary.stopping++;
 		if (!pod_is_active(pod))
 			continue;
 		summary.total++;

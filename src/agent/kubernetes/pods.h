@@ -3,7 +3,7 @@
  * Only the fields that autoscaling needs are stored. Pods with equal labels share
  * them, and an inverted index from labels to pods makes a selection cost about
  * as much as its result. The informer starts at the first selection, so an agent
- * that needs no pods lists none. All functions run on the event loop. */
+ * without workloads lists none. All functions run on the event loop. */
 #pragma once
 
 #include "value/value.h"
@@ -12,6 +12,10 @@
 /* Regent sets the cost only to POD_MARK_COST, and together with this annotation. */
 #define POD_MARK_ANNOTATION "regent.example/scale-in"
 #define POD_MARK_COST "-1"
+
+/* A kubelet kills a pod within this time after its grace period. A pod that remains for longer is
+ * on a lost node or waits for a finalizer, and may remain for ever. */
+enum { POD_KILL_MS = 10000 };
 
 struct k8s_client;
 struct pod_cache;
@@ -43,6 +47,7 @@ struct pod {
 	int32_t deletion_cost;
 	bool terminating, host_network;
 	int64_t start_ms, ready_change_ms; /* Unix time; 0 if not set */
+	int64_t grace_end_ms; /* the deletionTimestamp, in Unix time; 0 if not set */
 	double requests[POD_RESOURCES]; /* of the whole pod; -1 if a container has none */
 	const struct pod_container *containers;
 	uint32_t n_containers;
@@ -53,10 +58,12 @@ struct pod_list {
 	size_t n, cap;
 };
 
-/* Counts of the selected pods that are active. */
+/* Counts of the selected pods. */
 struct pod_summary {
-	int64_t total, ready, unschedulable;
+	int64_t total, ready, unschedulable; /* among the active pods */
 	const char *unschedulable_cause; /* of one such pod, or NULL */
+	int64_t stopping; /* terminating, but neither finished nor overdue */
+	int64_t overdue; /* terminating for POD_KILL_MS longer than their grace period */
 };
 
 /* Returns "cpu" or "memory". */
@@ -70,8 +77,8 @@ bool pod_is_active(const struct pod *pod);
 struct pod_cache *pod_cache_new(struct k8s_client *client, const char *namespaces);
 void pod_cache_free(struct pod_cache *cache); /* Accepts NULL. */
 
-/* Returns true once a selection has started the informer. */
-bool pod_cache_is_started(const struct pod_cache *cache);
+/* Returns true if a cached pod of the namespace is terminating. */
+bool pod_cache_has_terminating(const struct pod_cache *cache, const char *namespace);
 
 /* Lists the pods of a namespace that match `selector`, in the string syntax. The
  * list is in `arena`, and the pods are valid until the caller returns to the

@@ -29,8 +29,7 @@ claim_pods(struct workload_entry *entry, struct arena *arena, struct map *owners
 	}
 }
 
-/* Workloads that select the same pods would each scale for the load of both. That cannot
- * happen while no target reads pods, so the check does not start their informer. */
+/* Workloads that select the same pods would each scale for the load of both. */
 void
 workloads_check_shared_pods(struct workloads *workloads, int64_t max_age_ms)
 {
@@ -38,8 +37,7 @@ workloads_check_shared_pods(struct workloads *workloads, int64_t max_age_ms)
 	struct arena *arena;
 	struct map_entry *e;
 
-	if (!pod_cache_is_started(workloads->pods) ||
-	    clock_mono_ns() - workloads->shared_pods_checked_ns < max_age_ms * NS_PER_MS)
+	if (clock_mono_ns() - workloads->shared_pods_checked_ns < max_age_ms * NS_PER_MS)
 		return;
 	workloads->shared_pods_checked_ns = clock_mono_ns();
 	arena = arena_new();

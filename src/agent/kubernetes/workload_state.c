@@ -19,7 +19,8 @@
 	X(namespace) \
 	X(name) X(api_version) X(kind) X(uid) X(selector) X(autoscaler) X(reason) X(message)
 #define SCALARS(X) \
-	X(observed) X(requested) X(existing) X(ready) X(updated) X(follows) X(yielded) X(writable)
+	X(observed) \
+	X(requested) X(existing) X(ready) X(stopping) X(updated) X(follows) X(yielded) X(writable)
 
 enum { STALL_S = 3 }; /* An Event outlives its cause, so it counts only during a stall. */
 
@@ -82,6 +83,23 @@ find_object(struct evaluation *ev)
 	return e == OK ? object : NULL;
 }
 
+/* Corrects the counts of the workload's status for its terminating pods. */
+static void
+count_stopping(struct evaluation *ev, const struct pod_summary *pods)
+{
+	struct workload_entry *entry = ev->entry;
+	struct workload *state = &ev->state;
+	const struct status_counts status = { .requested = state->requested,
+		.existing = state->existing,
+		.departed = entry->departures.n,
+		.omits_terminating = entry->watch->built_in &&
+		    strcmp(state->kind, "StatefulSet") != 0 };
+
+	state->stopping = stopping_pods_count(&status, pods);
+	state->existing -= stopping_pods_lost(&status, pods);
+	entry->polled |= status.departed != 0 || pods->stopping != 0 || pods->overdue != 0;
+}
+
 static void
 read_counts(struct evaluation *ev, const struct workload_object *object)
 {
@@ -89,6 +107,7 @@ read_counts(struct evaluation *ev, const struct workload_object *object)
 	const struct workload_object *scale = entry->watch->built_in ? object : &entry->scale;
 	bool has_ready = entry->watch->built_in || object->has_ready;
 	struct workload *state = &ev->state;
+	struct pod_summary pods;
 
 	state->uid = object->uid;
 	state->selector = scale->selector[0] != '\0' ? scale->selector : object->selector;
@@ -96,12 +115,21 @@ read_counts(struct evaluation *ev, const struct workload_object *object)
 	state->existing = scale->existing;
 	state->updated = object->updated;
 	state->ready = has_ready ? object->ready : WORKLOAD_READY_UNKNOWN;
-	if (state->selector[0] == '\0' || (has_ready && state->ready >= state->existing))
+	state->stopping = 0;
+	departures_update(&entry->departures, state->existing, clock_mono_ns());
+	if (state->selector[0] == '\0')
+		return;
+	if (pod_cache_summarize(entry->workloads->pods, state->namespace, state->selector, &pods,
+		NULL) != OK) {
+		entry->polled = true;
+		return;
+	}
+	count_stopping(ev, &pods);
+	if (has_ready && state->ready >= state->existing)
 		return;
 	entry->polled = true;
-	if (pod_cache_summarize(entry->workloads->pods, state->namespace, state->selector,
-		&ev->pods, NULL) != OK ||
-	    has_ready)
+	ev->pods = pods;
+	if (has_ready)
 		return;
 	state->ready = (uint64_t)ev->pods.ready;
 	state->existing = MAX(state->existing, state->ready);

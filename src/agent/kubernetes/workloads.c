@@ -49,7 +49,9 @@ on_poll(void *data)
 	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL;) {
 		struct workload_entry *entry = e->data;
 
-		entry->dirty |= entry->polled;
+		/* A pod that is replaced at once may leave the workload's status unchanged. */
+		entry->dirty |= entry->polled ||
+		    pod_cache_has_terminating(workloads->pods, entry->public.namespace);
 	}
 	on_flush(workloads);
 }

@@ -22,6 +22,7 @@ struct workload {
 	const char *uid;
 	const char *selector; /* Of its pods, in label selector syntax; "" if none. */
 	uint64_t requested, existing, ready;
+	uint64_t stopping; /* Pods that are terminating, and are not among the existing ones. */
 	uint64_t updated; /* Pods of the newest template; 0 if the kind does not say. */
 
 	/* Another autoscaler of the workload, as in "HorizontalPodAutoscaler web", or

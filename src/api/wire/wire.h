@@ -292,6 +292,9 @@ enum { WIRE_REPORTS_MAX = 60 }; /* Reports in one message. Each is the body of t
 	    "number of replicas that the " \
 	    "platform was asked for") \
 	FIELD(ready, U64, NO_DEFAULT, "number of ready replicas") \
+	FIELD(stopping, U64, OPTIONAL, \
+	    "number of replicas that are being stopped, still run, " \
+	    "and are not among the existing ones") \
 	FIELD(min, U64, OPTIONAL, "fewest replicas that the platform allows") \
 	FIELD(max, U64, NO_DEFAULT, "most replicas that the platform allows")
 WIRE_STRUCT(wire_counted, WIRE_COUNTED)

@@ -600,6 +600,11 @@ explain_target_now(struct value object, const struct evaluation *now, struct buf
 		show_text(now->ready, out);
 		buf_add_c(out, " ready");
 	}
+	if (value_defined(now->stopping)) {
+		buf_add_c(out, ", ");
+		show_text(now->stopping, out);
+		buf_add_c(out, " stopping");
+	}
 	row_target_read(object, &target);
 	if (!explain_count_applies(&target, now))
 		buf_add_c(out, "; the desired count is not applied");

@@ -45,6 +45,7 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(requested, ANY, OPTIONAL, "replicas that the platform was asked for") \
 	FIELD(observed, ANY, OPTIONAL, "existing replicas") \
 	FIELD(ready, ANY, OPTIONAL, "ready replicas") \
+	FIELD(stopping, ANY, OPTIONAL, "further replicas, which are being stopped") \
 	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
 	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
 	FIELD(state, ANY, OPTIONAL, "circuits only") \

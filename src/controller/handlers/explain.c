@@ -467,7 +467,7 @@ is_default_need(const struct tick_result *result)
 
 static struct value
 now_value(struct explain *explain, const struct tick *tick, const struct tick_result *result,
-    struct arena *arena)
+    uint32_t stopping, struct arena *arena)
 {
 	const struct policy *policy = policy_for_scaling(&tick->active);
 	struct value headline = wire_get(result->explanation, "headline");
@@ -485,6 +485,7 @@ now_value(struct explain *explain, const struct tick *tick, const struct tick_re
 		value_defined(input.existing_replicas) ? input.existing_replicas :
 							 input.current_replicas },
 	    { "ready", input.ready_replicas },
+	    { "stopping", stopping != 0 ? value_int(stopping) : VALUE_UNDEF },
 	    { "proposed", ok ? value_int(result->proposed) : VALUE_UNDEF },
 	    { "desired", value_int(result->desired) },
 	    { "failure", ok ? VALUE_UNDEF : value_string_c(tick_failure_name(result->failure)) },
@@ -556,7 +557,7 @@ explain_target_now(struct explain *explain)
 		if (result.failure == TICK_OK)
 			explain->own_policy = !is_default_need(&result);
 		explain->now = value_copy(explain->request->arena,
-		    now_value(explain, &tick, &result, arena));
+		    now_value(explain, &tick, &result, observed.stopping, arena));
 	} else {
 		memcpy(explain->now_error, diag.text, sizeof(diag.text));
 	}

@@ -84,6 +84,7 @@ observed_replicas_update(struct map *map, struct str agent, struct value list, i
 		observed->replicas = report.replicas;
 		observed->requested = report.requested;
 		observed->ready = report.ready;
+		observed->stopping = (uint32_t)MIN(report.stopping, (uint64_t)SCALE_REPLICAS_MAX);
 		observed->takeover = MIN(report.takeover, (uint64_t)INT64_MAX);
 		observed->platform = (struct platform_bounds){
 			.min = (uint32_t)MIN(MIN(report.min, report.max),
@@ -186,6 +187,7 @@ observed_replicas_get(const struct map *map, struct str key)
 		.requested = (uint32_t)MIN(observed->requested, UINT32_MAX),
 		.ready_known = observed->ready != UINT64_MAX,
 		.ready = (uint32_t)MIN(observed->ready, replicas),
+		.stopping = observed->stopping,
 		.takeover = observed->takeover,
 		.platform = observed->platform,
 		.correction = observed->correction,

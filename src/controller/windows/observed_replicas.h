@@ -16,6 +16,7 @@ struct observed_replicas {
 	uint64_t replicas, revision;
 	uint64_t requested, ready; /* UINT64_MAX if not reported */
 	uint64_t takeover; /* these are as in struct pipeline_observed */
+	uint32_t stopping;
 	struct platform_bounds platform;
 	struct drift_correction correction;
 	bool yielded, delegated, rolling, busy;

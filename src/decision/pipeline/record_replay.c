@@ -30,6 +30,7 @@ enum {
 	OBSERVED_MAX,
 	OBSERVED_CORRECTION_TIME,
 	OBSERVED_CORRECTED_FROM,
+	OBSERVED_STOPPING,
 	OBSERVED_PARTS,
 };
 
@@ -57,6 +58,7 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	parts[OBSERVED_MAX] = value_int(observed->platform.has_max ? observed->platform.max : 0);
 	parts[OBSERVED_CORRECTION_TIME] = value_int(observed->correction.time_ns);
 	parts[OBSERVED_CORRECTED_FROM] = value_int(observed->correction.from);
+	parts[OBSERVED_STOPPING] = value_int(observed->stopping);
 	while (n > OBSERVED_TAKEOVER && value_eq(parts[n - 1], value_int(0)))
 		n--;
 	return value_array(parts, n);
@@ -317,6 +319,7 @@ decode_observed(struct value parts)
 		.correction.time_ns = get_element(parts, OBSERVED_CORRECTION_TIME, INT64_MAX),
 		.correction.from = (uint32_t)get_element(parts, OBSERVED_CORRECTED_FROM,
 		    UINT32_MAX),
+		.stopping = (uint32_t)get_element(parts, OBSERVED_STOPPING, UINT32_MAX),
 		.at_ns = get_element(parts, OBSERVED_AT, INT64_MAX),
 		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),
 		.ready_known = value_is_number(value_get(parts, value_int(OBSERVED_READY))),

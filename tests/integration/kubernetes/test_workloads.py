@@ -492,6 +492,70 @@ def test_hpa_follows_the_documented_cpu_target(plane, fleet, namespace, target, 
     assert f"scaled target: target={checkout.key}" not in fleet.agents["kubernetes"].log_text()
 
 
+def test_terminating_pods_count_once_and_not_for_ever(plane, namespace, target):
+    """The node of these pods completes no deletion, as if it were lost."""
+    spec = plane.get(plane.deployment(namespace, "model", 0))["spec"]
+    pod = spec["template"]["spec"]
+    pod.update(nodeName="node-1", schedulerName="none", terminationGracePeriodSeconds=3000)
+    paths, pods = {}, f"/api/v1/namespaces/{namespace}/pods"
+    for name, kind, more in [
+        ("web", "Deployment", {}),
+        ("db", "StatefulSet", {"podManagementPolicy": "Parallel"}),
+    ]:
+        template = {"metadata": {"labels": {"app": name}}, "spec": pod}
+        selector = {"matchLabels": {"app": name}}
+        paths[name] = plane.create(
+            {
+                "apiVersion": "apps/v1",
+                "kind": kind,
+                "metadata": {"namespace": namespace, "name": name},
+                "spec": {"replicas": 4, "selector": selector, "template": template, **more},
+            }
+        )
+
+    def list_pods(query=""):
+        return [each["metadata"] for each in plane.get(pods + query)["items"]]
+
+    def list_terminating(query=""):
+        return [
+            f"{pods}/{each['name']}" for each in list_pods(query) if "deletionTimestamp" in each
+        ]
+
+    def run(name):
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+        plane.patch(f"{pods}/{name}/status", {"status": status})
+
+    wait_until(lambda: len(list_pods()) == 8, 60, list_pods)
+    for each in list_pods():
+        run(each["name"])
+    web, db = target(), target("db", "statefulset")
+    for each in web, db:
+        each.wait("4 observed, 4 ready\n")
+        each.set(1)
+    web.wait("1 requested, 1 observed, 1 ready, 3 stopping\n")
+    wait_until(lambda: len(list_terminating()) == 6, 60, list_pods)
+    db.wait("1 requested, 4 observed")
+    assert "stopping" not in db.explain()
+
+    finished, deleted, _ = list_terminating("?labelSelector=app%3Dweb")
+    plane.patch(f"{finished}/status", {"status": {"phase": "Succeeded"}})
+    web.wait("2 stopping")
+    plane.request("DELETE", deleted, {"gracePeriodSeconds": 0})
+    web.wait("1 stopping")
+
+    # A rolling update replaces the last pod.
+    plane.patch(paths["web"], {"spec": {"template": {"metadata": {"annotations": {"v": "2"}}}}})
+    web.wait("2 observed, 1 ready, 1 stopping\n")
+    run(max(list_pods(), key=lambda each: int(each["resourceVersion"]))["name"])
+    web.wait("1 observed, 1 ready, 2 stopping\n")
+
+    for path in list_terminating():
+        plane.request("DELETE", path, {"gracePeriodSeconds": 1})
+    web.wait("1 observed, 1 ready\n")
+    db.wait("1 observed, 1 ready\n")
+    assert len(list_terminating()) >= 5
+
+
 def test_kubectl_hook_scales_and_observes(plane, namespace):
     def hook(action, desired=0, token=9):
         line = {"target": f"eu/{namespace}/deployment/web", "desired": desired, "token": token}

@@ -235,7 +235,7 @@ def test_details_of_many_unsettled_groups_are_read_in_turn(aws, plugin, clock, n
                 for state in (
                     "InService",
                     "Pending:Wait",
-                    "Terminating:Wait",
+                    "Terminated",
                     "Standby",
                     "Warmed:Running",
                     "Warmed:Pending",
@@ -256,6 +256,17 @@ def test_group_counts_the_capacity_that_can_serve(aws, plugin, name, instances, 
     set_instances(plugin, resource, *instances)
     counts = {"requested": 2, "replicas": replicas, "ready": ready}
     assert observe(plugin, resource) == counts | BOUNDS
+
+
+def test_terminating_instances_are_stopping(aws, plugin, name):
+    resource = aws.create_group(name)
+    waiting = {"LifecycleState": "Terminating:Wait", "WeightedCapacity": "2"}
+    others = [{"LifecycleState": state} for state in ("Terminating", "Terminated")]
+    set_instances(plugin, resource, {}, {}, waiting, *others)
+    assert (
+        observe(plugin, resource)
+        == {"requested": 2, "replicas": 2, "ready": 2, "stopping": 3} | BOUNDS
+    )
 
 
 @pytest.mark.parametrize("members", [{"DesiredCapacityType": "vcpu"}, {"Status": "Deleting"}])

@@ -188,6 +188,20 @@ class TestSwarm:
         with contextlib.closing(PluginProcess("docker", **engine)) as plugin:
             assert "older token changes nothing" in plugin.check_conformance("swarm/web")
 
+    def test_task_is_stopping_unless_its_node_is_down(
+        self, service, plugin, in_process, monkeypatch
+    ):
+        service("create", "web", "--replicas=2", "--stop-signal=CONT", "--stop-grace-period=20s")
+        self.wait_observed(plugin, "ready", "2")
+        assert plugin.scale("swarm/web", 1) == {}
+        self.wait_observed(plugin, "stopping", "1")
+        counts = {"requested": 1, "replicas": 1, "ready": 1}
+        assert in_process.observe(["swarm/web"]) == [counts | {"stopping": 1}]
+        client = sys.modules["docker"].APIClient
+        nodes, down = client.nodes, {"Status": {"State": "down"}}
+        monkeypatch.setattr(client, "nodes", lambda api: [each | down for each in nodes(api)])
+        assert in_process.observe(["swarm/web"]) == [counts]
+
     def test_cpu_of_tasks_on_other_nodes_is_missing(self, service, plugin, in_process, monkeypatch):
         service("create", "web", "--replicas=2", "--limit-cpu=0.25")
         service("create", "web2")

@@ -30,7 +30,7 @@ def test_drain_survives_a_restart_and_delays_nothing(shop, proxy):
         assert plugin.scale(WEB, 1) == {}
         wait_until((shop.out / "began").exists, 60, "the hook runs")
     with start_plugin(proxy, shop.argument) as plugin:
-        assert plugin.observe(WEB) == {"requested": 1, "replicas": 1, "ready": 1}
+        assert plugin.observe(WEB) == {"requested": 1, "replicas": 1, "ready": 1, "stopping": 1}
         assert plugin.scale(WEB, 2) == plugin.scale(OTHER, 1) == {}
         shop.wait_states(running("web-1", "web-2_removing", "web-3", "other-1"))
         (shop.out / "end").touch()

@@ -296,6 +296,18 @@ def test_idle_jobs_cost_one_request_and_changes_are_seen(nomad, proxy, plugin):
     assert "busy" in plugin.scale(resources[0], 1)
 
 
+def test_allocation_is_stopping_until_it_has_exited(nomad, plugin, tmp_path):
+    began, end = tmp_path / "began", tmp_path / "end"
+    script = f"trap '' INT TERM; : >{began}; until [ -e {end} ]; do sleep 0.1; done"
+    task = {"Config": {"command": "/bin/sh", "args": ["-c", script]}, "KillTimeout": 30 * SECOND}
+    resource = nomad.run("slow", 1, task=task)
+    observed(plugin, resource, lambda result: result == steady(1) and began.exists())
+    assert plugin.scale(resource, 0) == {}
+    observed(plugin, resource, steady(0) | {"stopping": 1})
+    end.touch()
+    observed(plugin, resource, steady(0))
+
+
 def test_job_that_hangs_delays_no_other(nomad, proxy, plugin):
     hung, other = nomad.run("hung", 0), nomad.run("other", 0)
     try:

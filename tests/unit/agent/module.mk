@@ -22,6 +22,7 @@ agent_tests = \
 	tests/unit/agent/kubernetes/test_informer \
 	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/kubernetes/test_removal_plan \
+	tests/unit/agent/kubernetes/test_stopping_pods \
 	tests/unit/agent/state/test_bundle_cache \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/state/test_state_store \
@@ -47,6 +48,7 @@ tests_unit_agent_ingest_test_exporter_samples_SOURCES = \
 tests_unit_agent_ingest_test_exporter_samples_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_removal_plan_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_kubernetes_test_stopping_pods_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_lease_SOURCES = \
 	tests/unit/agent/actuator/test_lease.c tests/unit/agent/fixture.c

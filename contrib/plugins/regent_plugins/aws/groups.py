@@ -82,6 +82,7 @@ class Groups:
         # Instances in standby, in a warm pool or on their way out carry no load.
         starting = [i for i in group["Instances"] if i["LifecycleState"].startswith("Pending")]
         serving = [i for i in group["Instances"] if i["LifecycleState"] == "InService"]
+        stopping = [i for i in group["Instances"] if i["LifecycleState"].startswith("Terminating")]
         requested, replicas = group["DesiredCapacity"], sum(map(weight, starting + serving))
         # AWS exceeds the desired capacity if the weights do not add up to it.
         if 0 < replicas - requested < max(map(weight, starting + serving), default=0):
@@ -97,6 +98,7 @@ class Groups:
             sum(map(weight, starting)),
             group["MinSize"],
             group["MaxSize"],
+            stopping=sum(map(weight, stopping)),
         )
         for prefix, manager in MANAGER_TAGS.items():
             if tag := next((key for key in workload.tags if key.startswith(prefix)), None):

@@ -155,6 +155,7 @@ class Plugin:
             "requested": workload.requested,
             "replicas": workload.replicas,
             "ready": workload.ready,
+            **({"stopping": workload.stopping} if workload.stopping else {}),
             **workload.bounds(),
             **{name: text[:TEXT_MAX] for name, text in texts.items() if text},
         }

@@ -17,6 +17,7 @@ class Workload:
     starting: int  # The replicas that are not ready yet.
     min: int = 0
     max: int | None = None
+    stopping: int = 0  # They still run, but are not among the replicas.
     autoscaler: str = ""
     deploying: str = ""  # It blocks scale-in.
     protected: str = ""  # It explains surplus replicas.

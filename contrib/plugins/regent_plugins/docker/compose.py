@@ -161,6 +161,8 @@ class Compose:
             "replicas": len(replicas),
             "ready": sum(map(is_ready, replicas)),
         }
+        if stopping := sum(is_leaving(each) and is_up(each) for each in containers):
+            result["stopping"] = stopping
         if deploying := deployment(containers):
             if is_rolling_out(replicas):
                 # The count includes the deployment's surplus, which nobody has asked to keep.

@@ -51,6 +51,15 @@ class Swarm:
             return False
         return time.time() - unix_time(status["CompletedAt"]) < ROLLBACK_WINDOW_S
 
+    @staticmethod
+    def count_stopping(api, service):
+        """Counts the tasks that Swarm is stopping. One on a lost node stays `running` for a day."""
+        filters = {"service": service["ID"], "desired-state": ["shutdown", "remove"]}
+        tasks = [each for each in api.tasks(filters) if each["Status"]["State"] == "running"]
+        nodes = api.nodes() if tasks else ()
+        live = {node["ID"] for node in nodes if node["Status"]["State"] != "down"}
+        return sum(task["NodeID"] in live for task in tasks)
+
     def observe(self, api, _key, service):
         count, running = self.count(service), service["ServiceStatus"]["RunningTasks"]
         result = {"requested": count, "replicas": running, "ready": running}
@@ -58,6 +67,8 @@ class Swarm:
             tasks = api.tasks(filters={"service": service["ID"], "desired-state": "running"})
             result["replicas"] = sum(bool(task.get("NodeID")) for task in tasks)
             result["ready"] = sum(task["Status"]["State"] == "running" for task in tasks)
+            if running > result["ready"] and (stopping := self.count_stopping(api, service)):
+                result["stopping"] = stopping
             for status in (task["Status"] for task in tasks):
                 if status["State"] == "pending" and status.get("Err"):
                     result["problem"] = f"Swarm cannot place all tasks: {status['Err']}"

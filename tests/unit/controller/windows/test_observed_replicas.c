@@ -100,6 +100,19 @@ TEST(latest_report_wins)
 	assert_int_equal(o.at_ns, T(20));
 }
 
+TEST(stopping_replicas_are_bounded_and_do_not_change_the_size)
+{
+	struct env *w = *state;
+	struct pipeline_observed o;
+
+	assert_int_equal(report(w, 10, "\"replicas\":3,\"stopping\":2").stopping, 2);
+	assert_int_equal(report(w, 11, "\"replicas\":3,\"stopping\":4294967296").stopping,
+	    SCALE_REPLICAS_MAX);
+	o = report(w, 12, "\"replicas\":3");
+	assert_int_equal(o.stopping, 0);
+	assert_int_equal(o.since_ns, 0);
+}
+
 TEST(only_the_current_actuator_may_send_samples)
 {
 	struct env *w = *state;
