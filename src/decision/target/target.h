@@ -61,7 +61,7 @@ struct pipeline_observed { /* The actuator's latest report. */
 	struct drift_correction correction; /* The latest one. */
 	struct graph_input graph; /* Its keys are borrowed like the forecaster. */
 	struct own_size *own_size; /* It affects only the result's sample; may be NULL. */
-	/* Replicas that are being stopped, still run, and are not among `replicas`; 0 if unknown. */
+	/* Replicas that are being stopped, still run, and are not in `replicas`; 0 if unknown. */
 	uint32_t stopping;
 };
 

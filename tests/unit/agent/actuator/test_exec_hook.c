@@ -255,3 +255,20 @@ main(void)
 	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
 	return harness_run();
 }
+
+TEST(stopping_replicas_are_optional_and_bounded)
+{
+	struct arena *arena = arena_new();
+	struct wire_counted counts;
+
+	assert_int_equal(hook_parse_counts(arena, STR("{\"replicas\": 1}"), &counts, NULL), OK);
+	assert_int_equal(counts.stopping, 0);
+	assert_int_equal(hook_parse_counts(arena, STR("{\"replicas\": 1, \"stopping\": 2}"),
+			     &counts, NULL),
+	    OK);
+	assert_int_equal(counts.stopping, 2);
+	assert_int_equal(hook_parse_counts(arena, STR("{\"replicas\": 1, \"stopping\": 100001}"),
+			     &counts, NULL),
+	    ERR_INVAL);
+	arena_free(arena);
+}

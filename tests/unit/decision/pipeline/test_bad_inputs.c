@@ -286,3 +286,21 @@ TEST(unknown_fields_are_ignored)
 	}
 	fixture_fini(&w);
 }
+
+/* Recording */
+
+TEST(stopping_replicas_are_recorded)
+{
+	struct fixture w;
+	struct value tape, parts;
+
+	fixture_init(&w, "package scaling\ndesired_replicas := 9", AT_ONCE, TARGET_ROW);
+	busy(&w, KEY);
+	w.observed.stopping = 3;
+	tape = pipeline_record(&w.tick, (struct window_store *)(uintptr_t)w.tick.windows,
+	    ROW_TARGET, w.row, &w.observed, w.arena);
+	parts = fixture_get(tape, "observed");
+	assert_true(value_eq(parts.items[parts.len - 1], value_int(3)));
+	fixture_target(&w);
+	fixture_fini(&w);
+}
