@@ -32,6 +32,8 @@ EXTRA_DIST += \
 	policies/rules/hysteresis_test.rego \
 	policies/rules/latency.rego \
 	policies/rules/latency_test.rego \
+	policies/rules/maintenance.rego \
+	policies/rules/maintenance_test.rego \
 	policies/rules/platform.rego \
 	policies/rules/platform_test.rego \
 	policies/rules/recovery.rego \
@@ -44,6 +46,8 @@ EXTRA_DIST += \
 	policies/rules/timeouts_test.rego \
 	policies/rules/unusual.rego \
 	policies/rules/unusual_test.rego \
+	policies/rules/waiver.rego \
+	policies/rules/waiver_test.rego \
 	policies/rules/zones.rego \
 	policies/rules/zones_test.rego \
 	policies/scaling/scaling.rego \

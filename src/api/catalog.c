@@ -5,6 +5,8 @@
 
 #include "api/row/row.h"
 
+enum { STALE_MARK = '?' };
+
 struct catalog
 catalog_copy(struct arena *arena, const struct catalog *catalog)
 {
@@ -55,6 +57,12 @@ catalog_find_bundle(const struct catalog *catalog, struct scope scope)
 	return NULL;
 }
 
+static char
+separator(const struct catalog_document *document)
+{
+	return document->is_stale ? STALE_MARK : ' ';
+}
+
 void
 catalog_digest(const struct catalog *catalog, char ret[SHA256_HEX_SIZE])
 {
@@ -69,8 +77,9 @@ catalog_digest(const struct catalog *catalog, char ret[SHA256_HEX_SIZE])
 	for (size_t i = 0; i < catalog->documents.n; i++) {
 		const struct catalog_document *document = &catalog->documents.items[i];
 
-		buf_printf(&text, SCOPE_FMT ":" STR_FMT " " STR_FMT "\n",
-		    SCOPE_ARG(document->scope), STR_ARG(document->path), STR_ARG(document->sha256));
+		buf_printf(&text, SCOPE_FMT ":" STR_FMT "%c" STR_FMT "\n",
+		    SCOPE_ARG(document->scope), STR_ARG(document->path), separator(document),
+		    STR_ARG(document->sha256));
 	}
 	sha256_hex(buf_cstr(&text), text.len, ret);
 	buf_fini(&text);
@@ -131,8 +140,8 @@ catalog_document_list(struct arena *arena, const struct catalog *catalog, struct
 		const struct catalog_document *document = &readable.items[i];
 
 		if (!is_replaced(document, document + 1, readable.n - i - 1))
-			buf_printf(&list, STR_FMT " " STR_FMT "\n", STR_ARG(document->sha256),
-			    STR_ARG(document->path));
+			buf_printf(&list, STR_FMT "%c" STR_FMT "\n", STR_ARG(document->sha256),
+			    separator(document), STR_ARG(document->path));
 	}
 	return buf_move(arena, &list);
 }
@@ -140,15 +149,17 @@ catalog_document_list(struct arena *arena, const struct catalog *catalog, struct
 bool
 document_list_next(struct str *list, struct catalog_document *ret)
 {
-	const size_t path_at = SHA256_HEX_SIZE; /* The digest, and a space. */
+	const size_t path_at = SHA256_HEX_SIZE; /* The digest, and the separator. */
 	ptrdiff_t end = str_find(*list, STR("\n"), 0);
 	unsigned char digest[SHA256_SIZE];
 
-	if (end <= (ptrdiff_t)path_at || list->p[path_at - 1] != ' ' ||
+	if (end <= (ptrdiff_t)path_at ||
+	    (list->p[path_at - 1] != ' ' && list->p[path_at - 1] != STALE_MARK) ||
 	    hex_decode(str_from(list->p, path_at - 1), digest, sizeof(digest)) != OK)
 		return false;
 	*ret = (struct catalog_document){ .sha256 = str_from(list->p, path_at - 1),
-		.path = str_from(list->p + path_at, (size_t)end - path_at) };
+		.path = str_from(list->p + path_at, (size_t)end - path_at),
+		.is_stale = list->p[path_at - 1] == STALE_MARK };
 	*list = str_from(list->p + end + 1, list->len - (size_t)end - 1);
 	return true;
 }

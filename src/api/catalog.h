@@ -25,6 +25,7 @@ struct catalog_document {
 	struct scope scope;
 	struct str path; /* Below data.external. */
 	struct str sha256; /* Of the JSON text. */
+	bool is_stale; /* The latest poll of its source has failed. */
 };
 
 struct catalog { /* All zeros is empty. The order of the entries has no effect. */
@@ -58,7 +59,7 @@ bool document_is_readable(struct scope reader, struct scope owner, struct str pa
 /* Returns, in `arena`, the *document list* of the bundle of `reader`: one line "SHA256 PATH" for
  * each document in its data.external. Those of outer scopes come first, and a later line replaces
  * what earlier ones have at its path. The list omits a document that is replaced as a whole.
- * A decision records the list's SHA-256 digest. */
+ * A stale document has "?" in place of the space. A decision records the list's SHA-256 digest. */
 struct str catalog_document_list(struct arena *arena, const struct catalog *catalog,
     struct scope reader);
 

@@ -159,6 +159,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/policy/policy_parts.h \
 	src/decision/policy/policy_result.c \
 	src/decision/policy/rollout_rules.c \
+	src/decision/policy/rule_documents.c \
 	src/decision/policy/rule_kinds.def \
 	src/decision/policy/rule_metrics.c \
 	src/decision/policy/rule_set.c \

@@ -315,6 +315,31 @@ def test_failed_poll_keeps_last_valid_document(fleet, source, tmp_path):
     assert fleet.regent("data", "delete", "sizes", *region_args).code == OK
 
 
+def test_stale_document_opens_no_circuit_until_its_source_returns(fleet, source, tmp_path):
+    region = "--region", "stale"
+    rule = 'trip contains "planned" if input.service in data.external.planned'
+    write(str(tmp_path), "a.rego", f"package rules.a\n\n{rule}\n")
+    fleet.regent_json("bundle", "push", str(tmp_path), *region, "--create-region")
+    source.body = b'["mail"]'
+    fleet.regent_json("data", "source", "set", "planned", source.url, "--interval", "5s", *region)
+    wait_until(lambda: show_document(fleet, "planned", *region).get("document"), 30, "a poll")
+    source.status = 500
+    wait_until(lambda: show_document(fleet, "planned", *region).get("error"), 30, "a failed poll")
+    key = "stale/shop/circuit/mail"
+    put = fleet.regent("circuit", "put", key, "-", stdin="service: mail")
+    assert put.code == OK, put
+
+    def status():
+        return fleet.regent("status").out
+
+    wait_until(lambda: "overruled by a stale document" in " ".join(status().split()), 30, status)
+    assert fleet.regent_json("circuit", "show", key)["state"] == "closed"
+    source.status = 200
+    wait_until(lambda: fleet.regent_json("circuit", "show", key)["state"] == "open", 60, status)
+    fleet.regent_json("data", "delete", "planned", *region)
+    wait_until(lambda: fleet.regent_json("circuit", "show", key)["state"] == "closed", 30, status)
+
+
 def test_unchanged_document_is_not_committed_again(fleet, source):
     source.body = b"[1]"
     assert fleet.regent("data", "source", "set", "same", source.url, "--interval", "5s").code == OK

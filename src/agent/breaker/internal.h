@@ -173,6 +173,7 @@ struct local_breaker { /* This agent's breaker for one circuit. */
 	struct arena *arena; /* Backs `frozen`; NULL until the error rate opens the breaker. */
 	struct value frozen;
 	enum verdict_source source; /* Of the verdict on `frozen`. */
+	bool is_held; /* A `trip` that reads no metric keeps it open, without probes. */
 	char reason[LOCAL_REASON_MAX]; /* Why the breaker opened. */
 
 	/* The fast trip. */
@@ -212,6 +213,9 @@ void local_advance(struct breakers *breakers, struct local_breaker *local,
 /* Opens a closed breaker because of the calls that `query` describes. */
 void local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
     const struct pipeline_local *query, const char *reason, int64_t now_ns);
+
+/* Closes a breaker that `is_held`, because its rule has ended. */
+void local_release(struct breakers *breakers, struct local_breaker *local, int64_t now_ns);
 
 /* Applies one report of a process, or of TRIP_NO_PROCESS, outside of any batch. */
 void local_trip_record(struct breakers *breakers, struct str key, uint64_t process,

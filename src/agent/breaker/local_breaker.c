@@ -8,6 +8,9 @@
  * policy is missing, fails or has no verdict, and no `trip` rule matches, those two thresholds
  * alone decide. They count failed answers only while no call succeeds (answers.h).
  *
+ * A `trip` that reads no metric needs no calls. The controllers apply it to every circuit, so an
+ * agent looks for such a match at each tick only while it is disconnected.
+ *
  * An override, or an unexpired open or half-open state from the controllers,
  * takes precedence. When a controller is back, its state applies and only the
  * metric window is kept. */
@@ -19,7 +22,6 @@
 #include "decision/breaker/answers.h"
 
 enum {
-	FALLBACK_PERCENT = 50, /* From this error rate, opening loses no more than it saves. */
 	LOCAL_REPORTED_MAX = 32, /* Circuits per report. */
 	LOCAL_IDLE_S = 600, /* A metric window without calls is dropped after this time. */
 };
@@ -88,7 +90,7 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets, int64
 	arena_free(arena);
 }
 
-/* -- Evaluation while closed ------------------------------------------------ */
+/* -- Evaluation ------------------------------------------------------------- */
 
 /* Records the origin of a verdict, and logs a change to the fallback thresholds. */
 static void
@@ -109,7 +111,7 @@ set_origin(struct local_breaker *local, enum verdict_origin origin, const char *
 static bool
 exceeds_failure_threshold(const struct pipeline_local *query)
 {
-	return query->errors * 100 >= FALLBACK_PERCENT * query->requests;
+	return query->errors * 100 >= LOCAL_FAILED_PERCENT * query->requests;
 }
 
 /* Returns true if an adaptive verdict must wait, because the error rate describes a faulty process
@@ -123,8 +125,8 @@ blames_faulty_process(const struct local_breaker *local, enum verdict_source sou
 	    processes.tripped != 0 && processes.succeeding != 0;
 }
 
-/* Returns true if only failed answers take the error rate to FALLBACK_PERCENT, while other calls
- * may succeed. */
+/* Returns true if only failed answers take the error rate to LOCAL_FAILED_PERCENT, while other
+ * calls may succeed. */
 static bool
 blames_bad_requests(const struct breakers *breakers, const struct local_breaker *local,
     int64_t now_ns)
@@ -141,7 +143,7 @@ blames_bad_requests(const struct breakers *breakers, const struct local_breaker 
 		ended += seconds[i].ended;
 		unanswered += answers_missing(seconds[i]);
 	}
-	return unanswered * 100 < FALLBACK_PERCENT * MAX(ended, 1U) &&
+	return unanswered * 100 < LOCAL_FAILED_PERCENT * MAX(ended, 1U) &&
 	    !answers_only_fail(seconds, (size_t)n);
 }
 
@@ -158,13 +160,19 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 		return;
 	IGNORE_RESULT(snprintf(text, sizeof(text),
 	    "the error rate of %.3g%% is at least %d%% (%llu calls)",
-	    100 * (double)query->errors / (double)query->requests, FALLBACK_PERCENT,
+	    100 * (double)query->errors / (double)query->requests, LOCAL_FAILED_PERCENT,
 	    (unsigned long long)query->requests));
 	local_open_by_rate(breakers, local, query, text, now_ns);
 }
 
-/* Applies the policy's verdict. A small sample is weak evidence, so below
- * `min_volume` it must also reach FALLBACK_PERCENT. */
+static bool
+has_volume(const struct pipeline_local *query, int64_t min_volume)
+{
+	return query->requests != 0 &&
+	    query->requests >= (uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, min_volume);
+}
+
+/* Applies the policy's verdict. The evaluation has already checked the evidence for a rule. */
 static void
 on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
     const struct pipeline_local *query, int64_t now_ns)
@@ -174,7 +182,19 @@ on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
 	if (local == NULL || local->query_id != query_id)
 		return; /* The breaker was removed or changed its state after the query started. */
 	local->query_id = 0;
-	if (blames_faulty_process(local, query->source, now_ns))
+	if (query->source == VERDICT_RULE &&
+	    (query->ignores_calls || local->trip.breaker.state == ROW_CLOSED)) {
+		set_origin(local, ORIGIN_POLICY, query->cause);
+		local_open_by_rate(breakers, local, query, query->cause, now_ns);
+		return;
+	}
+	if (local->is_held) {
+		local_release(breakers, local, now_ns);
+		return;
+	}
+	if (local->trip.breaker.state != ROW_CLOSED ||
+	    !has_volume(query, local->settings.min_volume) ||
+	    blames_faulty_process(local, query->source, now_ns))
 		return;
 	if (query->outcome == POLICY_FAILED) {
 		evaluate_thresholds(breakers, local, query, query->text, now_ns);
@@ -185,16 +205,24 @@ on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
 		evaluate_thresholds(breakers, local, query, "no rule gives a verdict", now_ns);
 		return;
 	}
-	set_origin(local, ORIGIN_POLICY, query->source == VERDICT_RULE ? query->cause : "");
+	set_origin(local, ORIGIN_POLICY, "");
 	if (query->outcome == POLICY_DEFINED && query->open &&
-	    (query->requests >= (uint64_t)local->settings.min_volume ||
-		exceeds_failure_threshold(query)))
+	    pipeline_local_has_evidence(query, local->settings.min_volume))
 		local_open_by_rate(breakers, local, query, query->cause, now_ns);
 }
 
+/* Returns true if the agent must evaluate the circuit's rules whatever its calls and its state. */
+static bool
+awaits_rule(const struct breakers *breakers, struct str key)
+{
+	return connectivity_is_disconnected(breakers->connectivity) &&
+	    rule_set_trips_without_calls(policy_rule_set(bundle_cache_policy(breakers->bundles,
+		key)));
+}
+
 static void
-evaluate_closed(struct breakers *breakers, struct local_breaker *local,
-    const struct row_circuit *row, int64_t now_ns)
+evaluate(struct breakers *breakers, struct local_breaker *local, const struct row_circuit *row,
+    int64_t now_ns)
 {
 	struct local_batch *batch = local_policy_batch(breakers, local->trip.key, now_ns);
 	const struct breaker_settings *s = &local->settings;
@@ -207,14 +235,17 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
 	local_policy_prepare(batch, str_from_c(local->key), row->spec.raw, s, &query);
-	if (s->error_percent == 0 && !local_policy_is_available(batch, &reason)) {
+	if (!value_defined(query.input))
+		return;
+	if (!local->is_held && s->error_percent == 0 &&
+	    !local_policy_is_available(batch, &reason)) {
 		if (query.requests != 0)
 			metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS, "no_policy",
 			    NULL, 1);
 		if (!blames_faulty_process(local, VERDICT_DEFAULT, now_ns))
 			evaluate_thresholds(breakers, local, &query, reason, now_ns);
-	} else if (query.requests != 0 &&
-	    query.requests >= (uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume)) {
+	} else if (local->is_held || awaits_rule(breakers, local->trip.key) ||
+	    has_volume(&query, breaker_least_volume(s))) {
 		local->query_id = ++breakers->last_query_id;
 		local_policy_enqueue(batch, &query, local->query_id);
 	}
@@ -244,12 +275,26 @@ watch_windows(struct breakers *breakers, int64_t now_ns)
 	window_store_expire(breakers->local_windows, now_ns / NS_PER_S);
 }
 
+/* A circuit otherwise gets its breaker only with its first call, which a rule may forbid. */
+static void
+add_idle_breakers(struct breakers *breakers, int64_t now_ns)
+{
+	const struct row_circuit *row;
+	struct str key;
+
+	for (size_t i = 0; state_cache_next_circuit(breakers->cache, &i, &key, &row);)
+		if (mode_is_local(breakers, row, now_ns) && awaits_rule(breakers, key))
+			IGNORE_RESULT(local_ensure(breakers, key, now_ns));
+}
+
 void
 local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
+	if (connectivity_is_disconnected(breakers->connectivity))
+		add_idle_breakers(breakers, now_ns);
 	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		struct local_breaker *local = e->data;
 		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
@@ -257,8 +302,9 @@ local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 		local_advance(breakers, local, row, now_ns);
 		if (!mode_is_local(breakers, row, now_ns))
 			local->query_id = 0;
-		else if (local->trip.breaker.state == ROW_CLOSED && has_window(local, now_ns))
-			evaluate_closed(breakers, local, row, now_ns);
+		else if ((local->trip.breaker.state == ROW_CLOSED && has_window(local, now_ns)) ||
+		    local->is_held || awaits_rule(breakers, e->key))
+			evaluate(breakers, local, row, now_ns);
 	}
 	local_policy_submit(breakers);
 	watch_windows(breakers, now_ns);

@@ -101,6 +101,9 @@ local_advance(struct breakers *breakers, struct local_breaker *local, const stru
 	/* When an override ends, only new calls count. */
 	if (row->mode != ROW_AUTO)
 		local->trip.processes.n = 0;
+	local->is_held &= local->trip.cause == TRIP_RATE;
+	if (local->is_held)
+		local->trip.breaker.open_until_ns = now_ns + local->settings.open_ms * NS_PER_MS;
 	trip_advance(&local->trip, &local->settings, &schedule, now_ns);
 	on_transition(breakers, local, &before, reason);
 }
@@ -120,8 +123,20 @@ local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
 		    OBJECT(local->arena,
 			{ "rule", value_string_c(arena_strdup(local->arena, query->rule)) },
 			{ "level", value_int(query->rule_level) }));
-	trip_open_by_rate(&local->trip, &local->settings, now_ns);
+	if (!local->is_held)
+		trip_open_by_rate(&local->trip, &local->settings, now_ns);
+	local->is_held = query->ignores_calls;
 	on_transition(breakers, local, &before, reason);
+}
+
+void
+local_release(struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
+{
+	const struct breaker before = local->trip.breaker;
+
+	local->is_held = false;
+	trip_close(&local->trip, now_ns);
+	on_transition(breakers, local, &before, "the rule that opened it no longer matches");
 }
 
 /* -- Settings --------------------------------------------------------------- */

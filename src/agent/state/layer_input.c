@@ -22,10 +22,12 @@ list_document(struct policy_listing *listing, struct arena *arena, struct str ke
 	row_document_read(row, &document);
 	if (colon < 0 || !policy_file_digest_is_valid(document.sha256))
 		return;
-	buf_printf(&text, STR_FMT " " STR_FMT, STR_ARG(key), STR_ARG(document.sha256));
+	buf_printf(&text, STR_FMT " " STR_FMT " %d", STR_ARG(key), STR_ARG(document.sha256),
+	    document.error.known);
 	listed = (struct listed_document){ .size = document.size, .hash = hash_and_free(&text) };
 	listed.entry = (struct catalog_document){ scope_parse(str_from(key.p, (size_t)colon)),
-		str_from(key.p + colon + 1, key.len - (size_t)colon - 1), document.sha256 };
+		str_from(key.p + colon + 1, key.len - (size_t)colon - 1), document.sha256,
+		document.error.known };
 	avec_push(arena, &listing->documents, listed);
 }
 
@@ -106,7 +108,7 @@ add_documents(struct layer_input *input, const struct policy_listing *listing,
 			continue;
 		entry = (struct catalog_document){ scope_copy(arena, document->entry.scope),
 			copy_str(arena, document->entry.path),
-			copy_str(arena, document->entry.sha256) };
+			copy_str(arena, document->entry.sha256), document->entry.is_stale };
 		avec_push(arena, &input->catalog.documents, entry);
 		IGNORE_RESULT(map_put(&by_digest, entry.sha256, document));
 	}

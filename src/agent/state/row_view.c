@@ -28,14 +28,21 @@ with_state(struct value row, struct value part, struct arena *arena)
 struct value
 row_view_zone(struct value row, const char *zone, struct arena *arena)
 {
+	struct row_breaker_state breaker;
 	struct row_circuit circuit;
+	struct value state;
 
 	if (zone == NULL)
 		return row;
 	row_circuit_read(row, &circuit);
-	return circuit.spec.scope != ROW_ZONE ?
-	    row :
-	    with_state(row, value_get(circuit.zones, value_string_c(zone)), arena);
+	if (circuit.spec.scope != ROW_ZONE)
+		return row;
+	state = value_get(circuit.zones, value_string_c(zone));
+	row_breaker_state_read(state, &breaker);
+	/* The controllers know no zone without calls, so a rule can open all zones at once. */
+	if (breaker.state == ROW_CLOSED && value_defined(wire_get(circuit.frozen, "all_zones")))
+		return row;
+	return with_state(row, state, arena);
 }
 
 struct value

@@ -15,6 +15,7 @@ WIRE_STRUCT(rule_list, RULE_LIST)
 	FIELD(error, ANY, OPTIONAL, "of a failed package") \
 	FIELD(kind, ANY, OPTIONAL, "such as at_least") \
 	FIELD(value, ANY, OPTIONAL, "replicas, or the factor of headroom") \
+	FIELD(uncapped, ANY, OPTIONAL, "a headroom above its limit, as the rule gave it") \
 	FIELD(reason, ANY, OPTIONAL, "the rule's reason") \
 	FIELD(effect, STR, OPTIONAL, "decided, overruled or satisfied") \
 	FIELD(overruled_by, ANY, OPTIONAL, "what takes precedence")
@@ -40,6 +41,7 @@ add_item(struct value value, struct buf *out)
 	has_failed = value_defined(item.error);
 	show_text(has_failed ? item.package : item.kind, out);
 	add_part(" ", item.value, out);
+	add_part(", capped from ", item.uncapped, out);
 	add_part(": ", has_failed ? item.error : item.reason, out);
 	add_part(" (", item.scope, out);
 	add_part(value_defined(item.scope) ? ": " : " (", item.file, out);

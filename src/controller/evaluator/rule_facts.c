@@ -34,9 +34,10 @@ set_limit_fact(struct rule_facts *facts, enum rule_fact fact, const struct rule_
 		return;
 	buf_add_c(&text, rule_kinds[match->kind].name);
 	if (rule_kinds[match->kind].type == RULE_TYPE_NUMBERS)
-		buf_printf(&text, " %g", match->value);
+		buf_printf(&text, " %g", MAX(match->value, match->uncapped));
 	buf_printf(&text, ": %s (" ORIGIN_FMT ")", match->reason, ORIGIN_ARG(match->origin));
-	if (fact == RULE_FACT_VIOLATED || fact == RULE_FACT_OVERRULED)
+	if (fact == RULE_FACT_VIOLATED || fact == RULE_FACT_OVERRULED ||
+	    fact == RULE_FACT_IGNORED_TRIP)
 		buf_printf(&text, " is overruled by %s", match->overruled_by);
 	facts->texts[fact] = take_text(&text);
 }
@@ -63,6 +64,8 @@ add_target_match(struct rule_facts *facts, const struct rule_match *match, uint3
 
 	if (kind == RULE_HEADROOM)
 		facts->headroom = MAX(facts->headroom, match->value);
+	if (match->uncapped != 0)
+		set_limit_fact(facts, RULE_FACT_CAPPED, match);
 	if (kind == RULE_NEEDS)
 		facts->has_needs = true;
 	if (kind == RULE_NO_SCALE_IN || (kind == RULE_AT_LEAST && match->value >= desired))
@@ -233,7 +236,9 @@ add_definition(struct rule_facts *facts, const struct rule_match *matches, size_
 	vec_push(&facts->uses, use);
 	if (matches[0].kind == RULE_WARN)
 		add_warning(facts, matches, n);
-	if (matches[0].kind == RULE_TRIP && matches[0].origin.level != LEVEL_NAMESPACE)
+	if (matches[0].lacks_document)
+		set_limit_fact(facts, RULE_FACT_IGNORED_TRIP, &matches[0]);
+	else if (matches[0].kind == RULE_TRIP && matches[0].origin.level != LEVEL_NAMESPACE)
 		set_limit_fact(facts, RULE_FACT_OUTER_TRIP, &matches[0]);
 }
 

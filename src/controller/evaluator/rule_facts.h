@@ -13,6 +13,8 @@ enum rule_fact { /* Each is a phrase that names a rule, with its scope, file and
 	RULE_FACT_FLOOR, /* a floor or hold that allows no scale-in */
 	RULE_FACT_VIOLATED, /* a floor or ceiling that yields to something outside the policy */
 	RULE_FACT_OVERRULED, /* one that yields to another rule */
+	RULE_FACT_CAPPED, /* a `headroom` above its limit */
+	RULE_FACT_IGNORED_TRIP, /* a `trip` that matches with a missing or stale document */
 	RULE_FACT_OUTER_TRIP, /* a `trip` of the region or of "*" that matches */
 	RULE_FACT_FAILURE, /* the packages that have failed */
 	RULE_FACT_COUNT,

@@ -33,6 +33,9 @@ match_value(struct arena *arena, struct explain_viewer viewer, const struct rule
 	    { "value",
 		kind->type == RULE_TYPE_NUMBERS && shows_value ? metric_round(arena, match->value) :
 								 VALUE_UNDEF },
+	    { "uncapped",
+		match->uncapped != 0 && shows_value ? metric_round(arena, match->uncapped) :
+						      VALUE_UNDEF },
 	    { "reason", value_string_c(match->reason) },
 	    { "scope", value_string_c(match->origin.scope) },
 	    { "package", value_string_c(match->origin.package) },

@@ -120,13 +120,54 @@ check_outer_trip(const struct object_check *s)
 				  "End the override or the emergency stop.") });
 }
 
+static void
+check_capped_headroom(const struct object_check *s)
+{
+	const char *headroom = s->facts->rules.texts[RULE_FACT_CAPPED];
+
+	if (headroom == NULL)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_RULE_VIOLATED,
+		.instance = STR("headroom"),
+		.hold_s = HOLD_TICKS * s->tick_s,
+		.summary = arena_printf(s->arena, "The headroom of %s is capped", s->name),
+		.cause = arena_printf(s->arena, "%s is capped at %g.", headroom,
+		    rule_kinds[RULE_HEADROOM].most),
+		.remedy =
+		    "Limit the rule's formula with min(). A headroom is a factor, so 1.4 means "
+		    "40% more than the load." });
+}
+
+static void
+check_ignored_trip(const struct object_check *s)
+{
+	const char *trip = s->facts->rules.texts[RULE_FACT_IGNORED_TRIP];
+
+	if (trip == NULL)
+		return;
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_RULE_VIOLATED,
+		.instance = STR("document"),
+		.delay_s = s->tick_s,
+		.hold_s = HOLD_TICKS * s->tick_s,
+		.summary = arena_printf(s->arena, "A rule cannot open %s", s->name),
+		.cause = arena_printf(s->arena, "%s.", trip),
+		.remedy =
+		    "Store every document that the rule reads, even if it is empty, and repair "
+		    "any source that fails." });
+}
+
 void
 health_check_rules(const struct object_check *s)
 {
 	check_warnings(s);
 	check_failures(s);
-	if (s->object->kind == ROW_TARGET)
+	if (s->object->kind == ROW_TARGET) {
 		check_overruled(s);
-	else
+		check_capped_headroom(s);
+	} else {
 		check_outer_trip(s);
+		check_ignored_trip(s);
+	}
 }

@@ -23,7 +23,7 @@
  * the circuit as written, while the default verdict beside it stays adaptive.
  *
  * Invariants (tested in tests/unit/decision/breaker):
- * 1. Without evidence, no circuit changes state.
+ * 1. Without evidence, no circuit changes state, except by a rule that reads no metric.
  * 2. One agent cannot open a circuit for the others: a quorum must see the
  *    failures, also with the worst agent excluded.
  * 3. Under the adaptive strategy, the failures of some processes open no circuit
@@ -164,7 +164,10 @@ bool breaker_verdict_opens(const struct breaker_verdict *verdict, enum verdict_s
 struct breaker_rule_input { /* The `trip` rules at one tick (circuit/breaker_rules.h). */
 	bool exists; /* The bundle has one. */
 	bool matches; /* One matches the calls in the window. */
-	bool ignores_calls; /* The rule reads no metric, so no probe can change its result. */
+	/* The rule reads no metric, so it needs no evidence, and no probe can change its result. */
+	bool ignores_calls;
+	/* The result of breaker_confirm_rule() if the calls confirm a rule, and otherwise NULL. */
+	const struct breaker_decision *vote;
 	/* While a rule holds the breaker: */
 	bool has_ended; /* No rule matches the calls that have opened it any more. */
 	bool is_replaced; /* The matching rule has another reason than callers get. */
@@ -223,7 +226,6 @@ struct breaker_decision {
 	/* Why the circuit did not open: "", "evidence", "quorum", "failed" or
 	 * "no_help". */
 	const char *limited_by;
-	const char *rule_limited_by; /* Why a matching `trip` did not open it, or NULL. */
 	bool shedding_ineffective; /* Shedding was found ineffective at this tick. */
 	const char *reason; /* Empty if nothing changed. */
 	const char *const *trace;
@@ -240,6 +242,18 @@ struct breaker_decision {
  * `ret` are allocated in `arena`. */
 void breaker_decide(struct arena *arena, const struct breaker_input *input, struct breaker *breaker,
     struct breaker_decision *ret);
+
+/* Returns true if a `trip` on metrics could open the breaker at this tick, or could take over from
+ * the rule that has opened it. */
+bool breaker_accepts_rule(const struct breaker_input *input, const struct breaker *breaker);
+
+/* Returns NULL if there are enough calls for a `trip` of `level`, and a quorum agrees with it.
+ * *ret then has the reason and the trace, in `arena`. Otherwise returns what is lacking. */
+const char *breaker_confirm_rule(struct arena *arena, const struct breaker_input *input,
+    const struct breaker *breaker, enum scope_level level, struct breaker_decision *ret);
+
+/* Returns the fewest calls on which any verdict or rule may open the circuit. */
+int64_t breaker_least_volume(const struct breaker_settings *settings);
 
 /* Distributes `n` permits evenly over the first `n_first` agents, which have
  * demand, or over all agents if none has. Rendezvous hashing of key, generation

@@ -6,6 +6,7 @@
  *   CLOSED            some calls fail                HALF_OPEN trial
  *   CLOSED            a quorum of processes tripped  OPEN outage (outage.c)
  *   CLOSED or trial   a `trip` rule matches          OPEN
+ *   any               such a rule reads no metric    OPEN, without probes
  *   OPEN by a rule    the rule has ended             CLOSED
  *   OPEN outage       a call is answered             CLOSED
  *   OPEN              the timer expires              HALF_OPEN probes
@@ -20,9 +21,11 @@
  * Only the adaptive strategy has trials. Otherwise the policy's verdict
  * opens the circuit, and successful probes close it.
  *
- * A verdict counts only if there is evidence. Missing evidence never changes the state. In the
- * half-open state only calls of the current generation count. */
+ * A verdict on calls counts only if there is evidence. Missing evidence never changes the state. In
+ * the half-open state only calls of the current generation count. */
 #include "decision/breaker/internal.h"
+
+#define RULE_ENDED "the rule that opened the circuit no longer matches"
 
 enum row_state
 breaker_effective(enum breaker_mode mode, enum row_state state)
@@ -69,6 +72,16 @@ bool
 breaker_verdict_opens(const struct breaker_verdict *verdict, enum verdict_source source)
 {
 	return verdict->open && (source == VERDICT_DEFAULT || verdict->source == source);
+}
+
+int64_t
+breaker_least_volume(const struct breaker_settings *settings)
+{
+	int64_t least = settings->min_volume;
+
+	for (size_t level = 0; level < SCOPE_LEVELS; level++)
+		least = MIN(least, settings->trip_evidence[level].min_volume);
+	return least;
 }
 
 /* Transitions */
@@ -224,19 +237,24 @@ breaker_trip(struct breaker_ctx *m, const char *reason)
 	breaker_open(m, reason);
 }
 
+static void
+set_source(struct breaker_ctx *m, enum verdict_source source)
+{
+	m->breaker->source = source;
+	m->breaker->rate_before = m->input->rate;
+	m->breaker->failures_before = m->failure_ratio;
+}
+
 /* Rejects calls as `verdict` asks, or starts a trial. Returns false if no quorum agrees. */
 static bool
 apply_verdict(struct breaker_ctx *m, const struct breaker_verdict *verdict,
     enum load_shedding_action action)
 {
-	struct breaker *b = m->breaker;
 	const char *reason;
 
 	if (!quorum_agrees(m, verdict->source, &reason))
 		return false;
-	b->source = verdict->source;
-	b->rate_before = m->input->rate;
-	b->failures_before = m->failure_ratio;
+	set_source(m, verdict->source);
 	if (verdict->has_admit)
 		load_shedding_apply_policy_share(m, verdict->admit, reason);
 	else if (action == LOAD_SHEDDING_TRIAL)
@@ -295,19 +313,55 @@ can_apply_rules(const struct breaker *b)
 	return b->state == ROW_CLOSED || b->stage != BREAKER_PROBES;
 }
 
-/* Opens the circuit if a `trip` rule matches. Returns true if it has done so. */
+bool
+breaker_accepts_rule(const struct breaker_input *input, const struct breaker *breaker)
+{
+	if (input->is_event || input->local || breaker->forced_closed_ns != 0 ||
+	    breaker->mode == BREAKER_FORCED_OPEN || breaker->mode == BREAKER_FORCED_CLOSED)
+		return false;
+	return can_apply_rules(breaker) || breaker_is_held_by_rule(breaker);
+}
+
+const char *
+breaker_confirm_rule(struct arena *arena, const struct breaker_input *input,
+    const struct breaker *breaker, enum scope_level level, struct breaker_decision *ret)
+{
+	const struct trip_evidence *required = &input->settings->trip_evidence[level];
+	struct breaker_settings settings = *input->settings;
+	struct breaker_input in = *input;
+	struct breaker copy = *breaker;
+	struct breaker_ctx m = { .arena = arena, .input = &in, .breaker = &copy, .ret = ret };
+
+	settings.min_volume = required->min_volume;
+	settings.quorum_percent = required->quorum_percent;
+	settings.consecutive_failures = required->consecutive_failures;
+	in.settings = &settings;
+	if (!has_evidence(&m))
+		return settings.min_volume == input->settings->min_volume ?
+		    "a lack of calls or reports" :
+		    arena_printf(arena,
+			"a lack of calls or reports (min_volume is %lld in its scope)",
+			(long long)settings.min_volume);
+	if (!quorum_agrees(&m, VERDICT_RULE, &ret->reason))
+		return "the quorum of agents";
+	ret->trace = m.trace.items;
+	ret->n_trace = m.trace.n;
+	return NULL;
+}
+
+/* Opens the circuit if the calls confirm a `trip` rule. Returns true if it has done so. */
 static bool
 open_by_rule(struct breaker_ctx *m)
 {
-	const struct breaker_verdict verdict = { .open = true, .source = VERDICT_RULE };
+	const struct breaker_decision *vote = m->input->rule.vote;
 
-	if (!m->input->rule.matches || !can_apply_rules(m->breaker))
+	if (vote == NULL)
 		return false;
-	if (!has_evidence(m))
-		m->ret->rule_limited_by = "a lack of calls or reports";
-	else if (!apply_verdict(m, &verdict, LOAD_SHEDDING_OPEN))
-		m->ret->rule_limited_by = "the quorum of agents";
-	return m->ret->rule_limited_by == NULL;
+	for (size_t i = 0; i < vote->n_trace; i++)
+		TRACE(m, "%s", vote->trace[i]);
+	set_source(m, VERDICT_RULE);
+	breaker_trip(m, vote->reason);
+	return true;
 }
 
 /* Ends the default's trial, or the state after it, if the policy now has a verdict that applies as
@@ -332,18 +386,31 @@ yield_to_policy(struct breaker_ctx *m)
 	return true;
 }
 
-/* Hands the circuit back to the other verdicts. A recovery ramp still applies. */
+/* Hands the circuit back to the other verdicts. A recovery ramp still applies, unless there are no
+ * callers whose probes could end it. */
 static void
 end_rule(struct breaker_ctx *m)
 {
-	static const char reason[] = "the rule that opened the circuit no longer matches";
-
-	if (m->input->settings->ramp_s > 0 && m->breaker->mode == BREAKER_AUTO)
-		probe_begin(m, reason);
+	if (m->input->settings->ramp_s > 0 && m->breaker->mode == BREAKER_AUTO &&
+	    m->input->rate != 0)
+		probe_begin(m, RULE_ENDED);
 	if (!m->ret->changed)
-		breaker_close(m, reason);
+		breaker_close(m, RULE_ENDED);
 	m->breaker->source = VERDICT_DEFAULT;
 	m->breaker->scheduled_ns = 0;
+}
+
+/* No probe has failed, so the backoff neither applies nor grows. */
+static void
+open_without_backoff(struct breaker_ctx *m, const char *reason)
+{
+	struct breaker *b = m->breaker;
+	const struct breaker before = *b;
+
+	b->level = 0;
+	breaker_open(m, reason);
+	b->level = before.level;
+	b->failed_rounds = before.failed_rounds;
 }
 
 /* Keeps the circuit open without probes. Each period has an end, so that an agent without
@@ -355,13 +422,7 @@ stay_open(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 
 	if (b->state != ROW_OPEN || b->scheduled_ns != 0) {
-		const struct breaker before = *b;
-
-		/* No probe has failed, so the backoff neither applies nor grows. */
-		b->level = 0;
-		breaker_open(m, reason);
-		b->level = before.level;
-		b->failed_rounds = before.failed_rounds;
+		open_without_backoff(m, reason);
 	} else if (m->input->tick_ns >= b->open_until_ns) {
 		b->open_until_ns = m->input->tick_ns + open_ns(m, false);
 		m->ret->changed = true;
@@ -483,16 +544,20 @@ breaker_decide(struct arena *arena, const struct breaker_input *input, struct br
 		return;
 	if (breaker->forced_closed_ns != 0) {
 		on_override_end(&m);
+	} else if (input->rule.ignores_calls && !breaker_is_held_by_rule(breaker)) {
+		set_source(&m, VERDICT_RULE);
+		open_without_backoff(&m, "the rule needs no evidence");
 	} else if (input->is_event) {
 		if (breaker->state == ROW_OPEN && breaker->scheduled_ns != 0)
 			outage_tick(&m);
 		else if (!input->local && !is_held_by_verdict(&m))
 			IGNORE_RESULT(outage_begin(&m));
-	} else if (!input->local) {
+	} else if (!input->local || input->rule.ignores_calls) {
 		state_tick(&m);
 		announce_rule(&m);
 	} else if (breaker->state != ROW_CLOSED) {
-		breaker_close(&m, "each agent runs a local breaker");
+		breaker_close(&m,
+		    input->rule.has_ended ? RULE_ENDED : "each agent runs a local breaker");
 	}
 	ret->trace = m.trace.items;
 	ret->n_trace = m.trace.n;

@@ -319,18 +319,20 @@ circuit_evaluate_rules(struct breaker_set *set)
 	for (size_t i = 0; i < set->n; i++) {
 		struct circuit_ctx *d = &set->items[i];
 
-		d->rules.object = &d->object;
+		d->rules = (struct breaker_rules){
+			.object = &d->object, .frozen = d->state.frozen, .input = VALUE_UNDEF
+		};
 		if (has_rules && (!d->in.per_instance || d->ejected)) {
 			struct value input = input_circuit(&d->object, &d->stats, d->streak,
 			    &d->breaker);
 
 			if (i == 0)
-				breaker_rules_evaluate(&d->rules, &d->object, input,
-				    has_warn ? build_warn_input(set, input) : input);
+				breaker_rules_evaluate(&d->rules, &d->object, d->state.frozen,
+				    input, has_warn ? build_warn_input(set, input) : input);
 			else
 				breaker_rules_evaluate_part(&d->rules, &set->items[0].rules,
-				    &d->object, input);
+				    &d->object, d->state.frozen, input);
 		}
-		breaker_rules_prepare(&d->rules, &d->breaker, d->state.frozen, &d->in);
+		breaker_rules_prepare(&d->rules, &d->breaker, &d->in);
 	}
 }

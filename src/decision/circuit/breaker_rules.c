@@ -57,18 +57,67 @@ add_results(struct arena *arena, struct rule_results *to, struct rule_results fr
 
 /* Evaluating `trip` */
 
+static const struct rule_set *
+get_rule_set(const struct breaker_rules *rules)
+{
+	return policy_rule_set(rules->object->tick->active.policy);
+}
+
 static const struct rule_metrics *
 metrics_read_by(const struct breaker_rules *rules, const struct rule_match *match)
 {
-	return &policy_rule_set(rules->object->tick->active.policy)
-		    ->rules.items[match->rule]
-		    .metrics;
+	return &get_rule_set(rules)->rules.items[match->rule].metrics;
 }
 
 static bool
 reads_metrics(const struct breaker_rules *rules, const struct rule_match *match)
 {
 	return metrics_read_by(rules, match)->names.n != 0;
+}
+
+/* Returns true if `match` is a `trip` that needs no evidence, or has it. */
+static bool
+is_supported_trip(const struct breaker_rules *rules, const struct rule_match *match)
+{
+	return is_effective_trip(match) &&
+	    (!reads_metrics(rules, match) || match->origin.level < rules->n_levels);
+}
+
+static bool
+is_trip_on_metrics(const struct breaker_rules *rules, const struct rule_match *match,
+    enum scope_level level)
+{
+	return is_effective_trip(match) && match->origin.level == level &&
+	    reads_metrics(rules, match);
+}
+
+static void
+overrule(struct rule_match *match, const char *obstacle)
+{
+	match->effect = RULE_OVERRULED;
+	match->overruled_by = obstacle;
+}
+
+static bool
+has_stored_reason(const struct rule_match *match, struct value frozen)
+{
+	return value_eq(wire_get(frozen, "rule"), value_string_c(match->reason));
+}
+
+/* Returns the gap in the rule's documents, or NULL. The rule that has opened the breaker continues
+ * with a stale document, so that one failed poll does not let calls into a maintenance. */
+static const char *
+find_document_gap(const struct breaker_rules *rules, const struct rule_match *match)
+{
+	const struct rule_set *set = get_rule_set(rules);
+	enum document_state state = rule_documents_state(&set->rules.items[match->rule].documents,
+	    set->layers[match->origin.level]);
+
+	if (state == DOCUMENT_MISSING)
+		return "a missing document";
+	return state == DOCUMENT_STALE && !has_stored_reason(match, rules->frozen) ?
+	    "a stale document" :
+	    NULL;
 }
 
 /* Returns true if the rule might not match if its missing metrics were known, as with
@@ -114,11 +163,13 @@ evaluate_trip(const struct breaker_rules *rules, struct value input)
 	add_failures(rules->object->arena, &results, &rules->results);
 	for (size_t i = 0; i < results.matches.n; i++) {
 		struct rule_match *match = &results.matches.items[i];
+		const char *gap = find_document_gap(rules, match);
 
-		if (rests_on_missing_metric(rules, match, input)) {
-			match->effect = RULE_OVERRULED;
-			match->overruled_by = "a missing metric";
-		}
+		match->lacks_document = gap != NULL;
+		if (gap != NULL)
+			overrule(match, gap);
+		else if (rests_on_missing_metric(rules, match, input))
+			overrule(match, "a missing metric");
 	}
 	return results;
 }
@@ -144,7 +195,7 @@ choose_trip(const struct breaker_rules *rules, const struct rule_results *result
 	for (size_t i = 0; i < results->matches.n; i++) {
 		const struct rule_match *match = &results->matches.items[i];
 
-		if (is_effective_trip(match) &&
+		if (is_supported_trip(rules, match) &&
 		    (best == NULL || takes_precedence(rules, match, best)))
 			best = match;
 	}
@@ -162,10 +213,12 @@ add_trips(struct breaker_rules *rules, struct value input)
 }
 
 void
-breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object, struct value input,
-    struct value warn_input)
+breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object,
+    struct value frozen, struct value input, struct value warn_input)
 {
 	*rules = (struct breaker_rules){ .object = object,
+		.frozen = frozen,
+		.n_levels = SCOPE_LEVELS,
 		.results = object_evaluate_rules(object, RULE_BIT(RULE_WARN), warn_input) };
 	add_results(object->arena, &rules->results,
 	    object_evaluate_rules(object, RULE_BIT(RULE_SETTINGS), input));
@@ -175,49 +228,150 @@ breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object,
 
 void
 breaker_rules_evaluate_part(struct breaker_rules *rules, const struct breaker_rules *circuit,
-    const struct object *object, struct value input)
+    const struct object *object, struct value frozen, struct value input)
 {
-	*rules = (struct breaker_rules){ .object = object };
+	*rules = (struct breaker_rules){
+		.object = object, .frozen = frozen, .n_levels = SCOPE_LEVELS
+	};
 	add_failures(object->arena, &rules->results, &circuit->results);
 	add_trips(rules, input);
 }
 
-/* A breaker that a rule has opened */
-
-static enum scope_level
-outermost_trip(const struct rule_results *results, enum scope_level level)
+bool
+breaker_rules_ignore_calls(const struct breaker_rules *rules)
 {
-	for (size_t i = 0; i < results->matches.n; i++)
-		if (is_effective_trip(&results->matches.items[i]))
-			level = MAX(level, results->matches.items[i].origin.level);
-	return level;
+	return rules->trip != NULL && !reads_metrics(rules, rules->trip);
 }
+
+bool
+breaker_rules_will_trip(const struct breaker_rules *rules, int64_t at_ns)
+{
+	struct object object = *rules->object;
+	struct tick tick = *object.tick;
+	struct breaker_rules later = { .object = &object, .frozen = VALUE_UNDEF };
+
+	if (!value_defined(rules->input))
+		return false;
+	tick.tick_ns = at_ns;
+	object.tick = &tick;
+	add_trips(&later,
+	    ROW_REWRITE(object.arena, rules->input, input,
+		.time = time_value(object.arena, at_ns)));
+	return later.trip != NULL;
+}
+
+/* The evidence for rules on metrics */
+
+static const struct rule_match *
+choose_trip_on_metrics(const struct breaker_rules *rules, const struct rule_results *results,
+    enum scope_level level)
+{
+	const struct rule_match *best = NULL;
+
+	for (size_t i = 0; i < results->matches.n; i++) {
+		const struct rule_match *match = &results->matches.items[i];
+
+		if (is_trip_on_metrics(rules, match, level) &&
+		    (best == NULL || takes_precedence(rules, match, best)))
+			best = match;
+	}
+	return best;
+}
+
+static void
+overrule_level(struct breaker_rules *rules, enum scope_level level, const char *obstacle)
+{
+	for (size_t i = 0; i < rules->results.matches.n; i++)
+		if (is_trip_on_metrics(rules, &rules->results.matches.items[i], level))
+			overrule(&rules->results.matches.items[i], obstacle);
+}
+
+/* Sets `rules->trip` to a copy, because the results move when they change. */
+static void
+choose_again(struct breaker_rules *rules)
+{
+	const struct rule_match *trip = choose_trip(rules, &rules->results);
+
+	rules->trip = trip == NULL ? NULL : arena_memdup(rules->object->arena, trip, sizeof(*trip));
+}
+
+void
+breaker_rules_restrict(struct breaker_rules *rules, const bool has_evidence[SCOPE_LEVELS])
+{
+	for (int level = 0; level < SCOPE_LEVELS; level++)
+		if (!has_evidence[level])
+			overrule_level(rules, (enum scope_level)level, "a lack of calls");
+	choose_again(rules);
+}
+
+/* Finds the outermost level, from `least` on, whose rules on metrics have the calls and the quorum
+ * that it requires. Overrules those of the levels that fail. Returns the vote, or NULL. */
+static const struct breaker_decision *
+confirm_trips(struct breaker_rules *rules, const struct breaker *breaker,
+    const struct breaker_input *in, int least)
+{
+	struct arena *arena = rules->object->arena;
+
+	for (int i = LEVEL_GLOBAL; i >= least; i--) {
+		const enum scope_level level = (enum scope_level)i;
+		struct breaker_decision vote = { .changed = false };
+		const char *obstacle;
+
+		rules->trip = choose_trip_on_metrics(rules, &rules->results, level);
+		if (rules->trip == NULL)
+			continue;
+		rules->is_voting = true;
+		obstacle = breaker_confirm_rule(arena, in, breaker, level, &vote);
+		rules->is_voting = false;
+		if (obstacle == NULL) {
+			rules->n_levels = level + 1;
+			choose_again(rules);
+			return arena_memdup(arena, &vote, sizeof(vote));
+		}
+		overrule_level(rules, level, obstacle);
+	}
+	choose_again(rules);
+	return NULL;
+}
+
+/* A breaker that a rule has opened */
 
 enum scope_level
 breaker_rules_trip_level(const struct breaker_rules *rules)
 {
-	/* The few calls of an open circuit say little, so only the stored metrics count then. */
-	return outermost_trip(rules->opened_by.matches.n != 0 ? &rules->opened_by : &rules->results,
-	    rules->trip->origin.level);
+	const struct rule_results *results = rules->opened_by.matches.n != 0 ? &rules->opened_by :
+									       &rules->results;
+	enum scope_level level = rules->trip->origin.level;
+
+	for (size_t i = 0; i < results->matches.n; i++)
+		if (is_supported_trip(rules, &results->matches.items[i]))
+			level = MAX(level, results->matches.items[i].origin.level);
+	return level;
+}
+
+/* A zone has no breaker until its agents report calls. They follow the main one meanwhile, if its
+ * rule gives the same result in every zone. */
+static bool
+covers_all_zones(const struct breaker_rules *rules)
+{
+	return rules->object->circuit->spec.scope == ROW_ZONE && rules->object->zone.len == 0 &&
+	    breaker_rules_ignore_calls(rules) && !metrics_read_by(rules, rules->trip)->reads_zone;
 }
 
 struct value
-breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen)
+breaker_rules_freeze(const struct breaker_rules *rules)
 {
-	struct value time = wire_get(frozen, "time");
+	struct value time = wire_get(rules->frozen, "time");
 
-	return OBJECT(rules->object->arena, { "circuit", wire_get(rules->input, "circuit") },
+	return OBJECT(rules->object->arena,
+	    { "all_zones", covers_all_zones(rules) ? value_bool(true) : VALUE_UNDEF },
+	    { "circuit", wire_get(rules->input, "circuit") },
+	    { "evidence_levels", value_int(rules->n_levels) },
 	    { "level", value_int(breaker_rules_trip_level(rules)) },
 	    { "metrics", wire_get(rules->input, "metrics") },
 	    { "rule", value_string_c(rules->trip->reason) },
 	    { "time", value_defined(time) ? time : wire_get(rules->input, "time") },
 	    { "window", wire_get(rules->input, "window") });
-}
-
-static bool
-has_stored_reason(const struct rule_match *match, struct value frozen)
-{
-	return value_eq(wire_get(frozen, "rule"), value_string_c(match->reason));
 }
 
 /* Replaces the current match with that of the stored metrics. */
@@ -231,6 +385,7 @@ evaluate_frozen(struct breaker_rules *rules, struct value frozen)
 		if (value_defined(wire_get(frozen, fields[i])))
 			rules->input = value_object_with(arena, rules->input,
 			    value_string_c(fields[i]), wire_get(frozen, fields[i]));
+	rules->n_levels = (unsigned)wire_u64_or(frozen, "evidence_levels", SCOPE_LEVELS);
 	rules->opened_by = evaluate_trip(rules, rules->input);
 	add_failures(arena, &rules->results, &rules->opened_by);
 	rules->trip = choose_trip(rules, &rules->opened_by);
@@ -238,7 +393,7 @@ evaluate_frozen(struct breaker_rules *rules, struct value frozen)
 	for (size_t i = 0; i < rules->opened_by.matches.n; i++) {
 		const struct rule_match *match = &rules->opened_by.matches.items[i];
 
-		if (is_effective_trip(match) && has_stored_reason(match, frozen) &&
+		if (is_supported_trip(rules, match) && has_stored_reason(match, frozen) &&
 		    reads_metrics(rules, rules->trip) && !has_stored_reason(rules->trip, frozen))
 			rules->trip = match;
 	}
@@ -253,23 +408,40 @@ was_cancelled(const struct rule_results *results)
 	return false;
 }
 
+/* A team could keep its circuit open with a rule of its own, and exempt all calls. Those calls can
+ * therefore confirm an outer rule, and then replace the stored metrics. */
+static void
+prepare_held(struct breaker_rules *rules, const struct breaker *breaker, struct breaker_input *in)
+{
+	uint64_t level = MIN(wire_u64_or(rules->frozen, "level", LEVEL_REGION),
+	    (uint64_t)LEVEL_GLOBAL);
+	bool is_taken_over = in->rule.matches && breaker_accepts_rule(in, breaker) &&
+	    confirm_trips(rules, breaker, in, (int)level + 1) != NULL;
+
+	evaluate_frozen(rules, is_taken_over ? breaker_rules_freeze(rules) : rules->frozen);
+	in->rule.has_ended = rules->trip == NULL && !was_cancelled(&rules->results);
+	in->rule.is_replaced = rules->trip != NULL &&
+	    (!has_stored_reason(rules->trip, rules->frozen) ||
+		level != breaker_rules_trip_level(rules) ||
+		covers_all_zones(rules) != value_defined(wire_get(rules->frozen, "all_zones")));
+}
+
 void
 breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker,
-    struct value frozen, struct breaker_input *in)
+    struct breaker_input *in)
 {
-	const struct rule_set *set = policy_rule_set(rules->object->tick->active.policy);
-
-	in->rule.exists = (set->kinds & RULE_BIT(RULE_TRIP)) != 0;
+	in->rule.exists = (get_rule_set(rules)->kinds & RULE_BIT(RULE_TRIP)) != 0;
 	in->rule.matches = rules->trip != NULL;
 	if (breaker_is_held_by_rule(breaker)) {
-		evaluate_frozen(rules, frozen);
-		in->rule.has_ended = rules->trip == NULL && !was_cancelled(&rules->results);
-		in->rule.is_replaced = rules->trip != NULL &&
-		    (!has_stored_reason(rules->trip, frozen) ||
-			wire_u64_or(frozen, "level", LEVEL_REGION) !=
-			    breaker_rules_trip_level(rules));
+		prepare_held(rules, breaker, in);
+	} else if (in->rule.matches) {
+		if (breaker_accepts_rule(in, breaker))
+			in->rule.vote = confirm_trips(rules, breaker, in, LEVEL_NAMESPACE);
+		/* Otherwise a few failed calls would keep the circuit open after that rule. */
+		if (in->rule.vote == NULL && breaker_rules_ignore_calls(rules))
+			rules->n_levels = 0;
 	}
-	in->rule.ignores_calls = rules->trip != NULL && !reads_metrics(rules, rules->trip) &&
+	in->rule.ignores_calls = breaker_rules_ignore_calls(rules) &&
 	    definition_trips(&rules->results, rules->trip->rule);
 }
 
@@ -287,6 +459,8 @@ breaker_rules_vote(struct breaker_rules *rules, enum verdict_source source, stru
 		return evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED &&
 		    breaker_verdict_opens(&verdict, source);
 	results = evaluate_trip(rules, input);
+	if (rules->is_voting)
+		return choose_trip_on_metrics(rules, &results, rules->trip->origin.level) != NULL;
 	trip = choose_trip(rules, &results);
 	if (trip != NULL && rules->trip == NULL) {
 		rules->trip = trip;
@@ -335,7 +509,7 @@ probes_trip(struct breaker_rules *rules, struct value input)
 	for (size_t i = 0; i < rules->opened_by.matches.n; i++) {
 		const struct rule_match *match = &rules->opened_by.matches.items[i];
 
-		if (is_effective_trip(match) && definition_trips(&probed, match->rule))
+		if (is_supported_trip(rules, match) && definition_trips(&probed, match->rule))
 			avec_push(rules->object->arena, &both.matches, *match);
 	}
 	if (both.matches.n != 0)
@@ -365,30 +539,19 @@ breaker_rules_judge_probes(struct breaker_rules *rules, enum verdict_source sour
 
 /* Effects */
 
-/* Returns what keeps a matching `trip` from rejecting calls, or NULL if nothing does. */
-static const char *
-find_obstacle(const struct breaker_rules *rules, const struct breaker *breaker,
-    const struct breaker_decision *decision)
-{
-	if (breaker->mode == BREAKER_FORCED_CLOSED)
-		return rules->object->stop->known ? "the emergency stop" : "an override";
-	return breaker->state == ROW_OPEN ? NULL : decision->rule_limited_by;
-}
-
 void
 breaker_rules_finish(struct breaker_rules *rules, const struct breaker *breaker,
     struct breaker_decision *decision)
 {
-	const char *obstacle = find_obstacle(rules, breaker, decision);
 	struct arena *arena = rules->object->arena;
 
-	for (size_t i = 0; obstacle != NULL && i < rules->results.matches.n; i++) {
+	for (size_t i = 0; breaker->mode == BREAKER_FORCED_CLOSED && i < rules->results.matches.n;
+	     i++) {
 		struct rule_match *match = &rules->results.matches.items[i];
 
-		if (is_effective_trip(match)) {
-			match->effect = RULE_OVERRULED;
-			match->overruled_by = obstacle;
-		}
+		if (is_effective_trip(match))
+			overrule(match,
+			    rules->object->stop->known ? "the emergency stop" : "an override");
 	}
 	if (!breaker_is_held_by_rule(breaker) || rules->trip == NULL ||
 	    breaker->mode == BREAKER_FORCED_CLOSED || breaker->mode == BREAKER_FORCED_OPEN)

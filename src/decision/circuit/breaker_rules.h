@@ -1,9 +1,12 @@
 /* The composable rules of one breaker at one tick: `trip`, `warn` and `settings`.
  *
- *   breaker_rules_evaluate(&rules, &object, input, input);
- *   breaker_rules_prepare(&rules, &breaker, frozen, &breaker_input);
+ *   breaker_rules_evaluate(&rules, &object, frozen, input, input);
+ *   breaker_rules_prepare(&rules, &breaker, &breaker_input);
  *   breaker_decide(arena, &breaker_input, &breaker, &decision);
  *   breaker_rules_finish(&rules, &breaker, &decision);
+ *
+ * A `trip` that reads no metric opens the breaker at once. One that reads metrics needs the calls
+ * and the quorum that its own scope requires. Neither opens it with a missing or stale document.
  *
  * An open circuit has almost no calls, so its current metrics cannot tell whether a rule still
  * holds. The breaker therefore stores the metrics that have opened it, and each tick evaluates
@@ -17,26 +20,41 @@
 
 struct breaker_rules { /* All zeros has no match. */
 	const struct object *object;
+	struct value frozen; /* The last result of breaker_rules_freeze(), or undefined. */
 	struct rule_results results;
 	/* The `trip` that would open the breaker, or that has opened it, or NULL; and the input
 	 * that it matches. */
 	const struct rule_match *trip;
 	struct value input;
 	struct rule_results opened_by; /* The rules that match the stored metrics. */
+	/* The metrics of `input` are evidence for the rules of this many levels, from the namespace
+	 * outward. */
+	unsigned n_levels;
+	bool is_voting; /* The agents vote only on the metrics, for the level of `trip`. */
 };
 
 /* Evaluates the rules for a circuit's main breaker. `warn` gets `warn_input`, and the others get
  * `input`. `rules` borrows `object`. */
 void breaker_rules_evaluate(struct breaker_rules *rules, const struct object *object,
-    struct value input, struct value warn_input);
+    struct value frozen, struct value input, struct value warn_input);
 
 /* Evaluates `trip` for a zone or instance, without the packages that have failed in `circuit`. */
 void breaker_rules_evaluate_part(struct breaker_rules *rules, const struct breaker_rules *circuit,
-    const struct object *object, struct value input);
+    const struct object *object, struct value frozen, struct value input);
 
-/* Sets `in->rule`. `frozen` is the last result of breaker_rules_freeze(). */
+/* Decides which matches have enough evidence, and sets `in->rule`. The rest of `in` must be set. */
 void breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker,
-    struct value frozen, struct breaker_input *in);
+    struct breaker_input *in);
+
+/* Overrules the rules on metrics of each level without evidence. An agent's own breaker has no
+ * quorum, and calls this instead of breaker_rules_prepare(). */
+void breaker_rules_restrict(struct breaker_rules *rules, const bool has_evidence[SCOPE_LEVELS]);
+
+/* Returns true if `rules->trip` is set and reads no metric. */
+bool breaker_rules_ignore_calls(const struct breaker_rules *rules);
+
+/* Returns true if a `trip` that reads no metric would match at the later time `at_ns`. */
+bool breaker_rules_will_trip(const struct breaker_rules *rules, int64_t at_ns);
 
 /* Returns true if the verdict of `source` on `input`, which describes some of the calls, is to
  * open. Without an earlier match, a `trip` that matches becomes `rules->trip`. */
@@ -61,9 +79,8 @@ void breaker_rules_finish(struct breaker_rules *rules, const struct breaker *bre
  * inner layer lets a request pass. */
 enum scope_level breaker_rules_trip_level(const struct breaker_rules *rules);
 
-/* Returns what a breaker stores while `rules->trip` keeps it open. `frozen` is the stored value,
- * whose time it keeps. */
-struct value breaker_rules_freeze(const struct breaker_rules *rules, struct value frozen);
+/* Returns what a breaker stores while `rules->trip` keeps it open. It keeps the stored time. */
+struct value breaker_rules_freeze(const struct breaker_rules *rules);
 
 /* Adds the results of one breaker to those of its circuit, which have each match only once. */
 void breaker_rules_collect(const struct breaker_rules *rules, struct rule_results *circuit);

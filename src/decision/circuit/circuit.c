@@ -77,7 +77,7 @@ frozen_value(struct circuit_ctx *d, struct value input)
 	if (d->breaker.state == ROW_CLOSED)
 		return value_object_from(NULL, 0);
 	if (d->breaker.source == VERDICT_RULE && d->rules.trip != NULL)
-		return breaker_rules_freeze(&d->rules, d->state.frozen);
+		return breaker_rules_freeze(&d->rules);
 	row_input_read(input, &parsed);
 	return ROW_WRITE(d->object.arena, input, .metrics = parsed.metrics,
 	    .window = parsed.window.raw, .time = parsed.time);

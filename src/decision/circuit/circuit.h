@@ -40,6 +40,8 @@ void pipeline_preview_circuit(const struct tick *tick, struct value row, struct 
 
 /* An agent's local breaker */
 
+enum { LOCAL_FAILED_PERCENT = 50 }; /* From this error rate, opening loses no more than it saves. */
+
 /* The evaluation of a circuit that an agent opens only for itself. The policy
  * receives the same kind of input as on a controller, built from this agent's
  * calls. */
@@ -52,6 +54,7 @@ struct pipeline_local {
 	 * the input. `requests` is 0 if it is too early to evaluate. */
 	uint64_t requests, errors;
 	struct value input;
+	bool is_run; /* Set by pipeline_local_allows_trip(): a run of failures is the evidence. */
 	/* For pipeline_local_allows_trip(): the run of failures ends a busy window in which every
 	 * call timed out. */
 	bool is_worst_case;
@@ -60,12 +63,16 @@ struct pipeline_local {
 	enum verdict_source source;
 	const char *rule; /* With VERDICT_RULE: the reason of the `trip`. */
 	enum scope_level rule_level; /* Likewise: the outermost level at which one matches. */
+	bool ignores_calls; /* Likewise: it reads no metric. */
 	bool open; /* Valid with POLICY_DEFINED. */
 	double admit; /* The share of calls that the policy admits. */
 	const char *cause; /* With `open`: the metric, its value and the threshold. */
 	enum tick_failure failure;
 	const char *text; /* Describes the failure, or "". */
 };
+/* Returns true if the calls are enough for a verdict that requires `min_volume` of them. A small
+ * sample is weak evidence, so it counts only if LOCAL_FAILED_PERCENT of it have failed. */
+bool pipeline_local_has_evidence(const struct pipeline_local *local, int64_t min_volume);
 /* Builds the input from the agent's calls in the tick's window store. The input
  * is allocated in `arena` and borrows from `local`. */
 void pipeline_local_read(const struct tick *tick, struct pipeline_local *local,

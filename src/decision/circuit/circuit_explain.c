@@ -258,7 +258,7 @@ circuit_explain(const struct circuit_ctx *d)
 	explain_departure(d, &text);
 	if (d->object.override != NULL)
 		buf_add_c(&text, object_override_text(&d->object));
-	else if (d->in.local)
+	else if (d->in.local && d->previous.state == ROW_CLOSED && !d->decision.changed)
 		buf_add_c(&text, "each agent runs a local breaker");
 	else if (d->decision.changed)
 		buf_add_c(&text, d->decision.reason);

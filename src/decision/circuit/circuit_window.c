@@ -32,7 +32,7 @@ drop_old_latency(struct circuit_ctx *d)
 		return;
 	window_store_read(d->object.tick->windows, d->metric_key, (unsigned)(at_s - first_s), at_s,
 	    &later);
-	if (later.sums.requests >= (uint64_t)d->settings.min_volume)
+	if (later.sums.requests >= (uint64_t)breaker_least_volume(&d->settings))
 		d->stats.latency = later.latency;
 }
 
@@ -134,7 +134,7 @@ circuit_read_processes(struct circuit_ctx *d)
 /* Staggered schedules for call settings, and for circuits without calls */
 
 enum {
-	SETTINGS_S = 10, /* Interval for the client settings, and for `warn` without calls. */
+	SETTINGS_S = 10, /* Interval for the client settings, and for rules without calls. */
 	/* Interval for a quiet circuit, and the time without calls that makes it one. No report
 	 * is accepted later than this. */
 	QUIET_S = WINDOW_LATE_MAX_S,
@@ -163,9 +163,9 @@ circuit_quiet_until_s(const struct breaker_set *set, const struct tick_result *r
 {
 	const struct object *object = &set->items[0].object;
 	const struct policy *policy = object->tick->active.policy;
-	bool has_warn = (policy_rule_set(policy)->kinds & RULE_BIT(RULE_WARN)) != 0;
-	int64_t interval_s = has_warn || (policy != NULL && policy->has_settings) ? SETTINGS_S :
-										    QUIET_S;
+	const struct rule_set *rules = policy_rule_set(policy);
+	int64_t interval_s = QUIET_S, until_s;
+	bool may_trip;
 
 	if (value_defined(result->row) || result->failure != TICK_NOT_EVALUATED ||
 	    object->override != NULL)
@@ -174,8 +174,17 @@ circuit_quiet_until_s(const struct breaker_set *set, const struct tick_result *r
 		if (d->breaker.state != ROW_CLOSED || d->breaker.failure_floor > 0 ||
 		    d->stats.sums.requests != 0)
 			return 0;
-	return object_tick_s(object) + interval_s -
+	may_trip = rule_set_trips_without_calls(rules);
+	if (may_trip || (rules->kinds & RULE_BIT(RULE_WARN)) != 0 ||
+	    (policy != NULL && policy->has_settings))
+		interval_s = SETTINGS_S;
+	until_s = object_tick_s(object) + interval_s -
 	    seconds_since_turn(object, (uint64_t)interval_s);
+	/* A time window must begin on time, so no tick is skipped shortly before it. */
+	for (const struct circuit_ctx *d = set->items; may_trip && d < set->items + set->n; d++)
+		if (breaker_rules_will_trip(&d->rules, until_s * NS_PER_S))
+			return 0;
+	return until_s;
 }
 
 bool

@@ -39,21 +39,36 @@ pipeline_local_read(const struct tick *tick, struct pipeline_local *local,
 	object_fini(&d.object);
 }
 
-/* Replaces the verdict if a `trip` rule matches. */
-static void
-apply_trip_rules(const struct object *object, struct pipeline_local *local)
+bool
+pipeline_local_has_evidence(const struct pipeline_local *local, int64_t min_volume)
 {
+	return local->requests >= (uint64_t)min_volume ||
+	    (local->requests >= BREAKER_QUORUM_VOLUME &&
+		local->errors * 100 >= LOCAL_FAILED_PERCENT * local->requests);
+}
+
+/* Replaces the verdict if a `trip` rule matches, and has the calls that its scope requires. */
+static void
+apply_trip_rules(const struct object *object, const struct breaker_settings *settings,
+    struct pipeline_local *local)
+{
+	bool has_evidence[SCOPE_LEVELS];
 	struct breaker_rules rules;
 
 	if ((policy_rule_set(object->tick->active.policy)->kinds & RULE_BIT(RULE_TRIP)) == 0)
 		return;
-	breaker_rules_evaluate(&rules, object, local->input, local->input);
+	breaker_rules_evaluate(&rules, object, VALUE_UNDEF, local->input, local->input);
+	for (size_t level = 0; level < SCOPE_LEVELS; level++)
+		has_evidence[level] = local->is_run ||
+		    pipeline_local_has_evidence(local, settings->trip_evidence[level].min_volume);
+	breaker_rules_restrict(&rules, has_evidence);
 	if (rules.trip == NULL)
 		return;
 	local->outcome = POLICY_DEFINED;
 	local->source = VERDICT_RULE;
 	local->rule = rules.trip->reason;
 	local->rule_level = breaker_rules_trip_level(&rules);
+	local->ignores_calls = breaker_rules_ignore_calls(&rules);
 	local->open = true;
 	local->admit = 0;
 	local->cause = rule_match_text(object->arena, rules.trip);
@@ -85,7 +100,7 @@ pipeline_local_evaluate(const struct tick *tick, struct pipeline_local *local, s
 	local->source = verdict.source;
 	/* A rule that matches only an imagined worst case must not change any setting. */
 	if (!local->is_worst_case)
-		apply_trip_rules(&object, local);
+		apply_trip_rules(&object, &settings, local);
 	object_fini(&object);
 }
 
@@ -106,6 +121,7 @@ pipeline_local_allows_trip(const struct policy *policy, struct pipeline_local *l
 	struct object object;
 
 	tick.fuel = TRIP_FUEL;
+	local->is_run = true;
 	if (local->is_worst_case) {
 		stats.sums.requests = stats.sums.errors = stats.sums.slow = WORST_CALLS;
 		hist_add(&stats.latency, hist_index(WORST_CALL_US), WORST_CALLS);

@@ -185,6 +185,8 @@ adapt_settings(struct circuit_ctx *d)
 	struct breaker_settings *s = &d->settings;
 
 	s->min_volume = MIN(s->min_volume, (int64_t)BREAKER_QUORUM_VOLUME);
+	for (struct trip_evidence *e = s->trip_evidence; e < s->trip_evidence + SCOPE_LEVELS; e++)
+		e->min_volume = MIN(e->min_volume, (int64_t)BREAKER_QUORUM_VOLUME);
 	s->ramp_s = 0;
 	s->permits = MIN(s->permits, (int64_t)PROBES_MAX);
 	d->in.per_instance = true;

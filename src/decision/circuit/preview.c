@@ -15,7 +15,7 @@ preview_policy(struct circuit_ctx *d, struct pipeline_circuit_preview *ret)
 	struct breaker_verdict verdict;
 	const char *error;
 
-	breaker_rules_evaluate(&d->rules, object, input, input);
+	breaker_rules_evaluate(&d->rules, object, VALUE_UNDEF, input, input);
 	ret->input = input;
 	ret->rules = d->rules.results;
 	error = breaker_rules_call_settings(&d->rules, input, &settings);

@@ -505,14 +505,14 @@ decide(struct circuit_tick *t, struct breaker_decision *ret)
 {
 	struct series *s = t->s;
 
-	breaker_rules_evaluate(&t->rules, &t->object, t->input, t->input);
-	breaker_rules_prepare(&t->rules, &s->breaker, s->frozen, &t->in);
+	breaker_rules_evaluate(&t->rules, &t->object, s->frozen, t->input, t->input);
+	breaker_rules_prepare(&t->rules, &s->breaker, &t->in);
 	breaker_decide(s->arena, &t->in, &s->breaker, ret);
 	breaker_rules_finish(&t->rules, &s->breaker, ret);
 	if (t->in.rule.matches)
 		t->has_verdict = t->verdict.open = true;
 	if (ret->changed && breaker_is_held_by_rule(&s->breaker) && t->rules.trip != NULL)
-		s->frozen = value_copy(s->results, breaker_rules_freeze(&t->rules, VALUE_UNDEF));
+		s->frozen = value_copy(s->results, breaker_rules_freeze(&t->rules));
 }
 
 enum err

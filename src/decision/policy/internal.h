@@ -54,6 +54,23 @@ bool policy_ref_starts_with(const struct ast_list *ref, const struct ast_list *p
 struct rule_metrics rule_metrics_find(struct arena *arena, const struct rego_policy *rego,
     size_t rego_index);
 
+/* Adds the metrics of `from` to `to`. */
+void rule_metrics_add(struct arena *arena, struct rule_metrics *to,
+    const struct rule_metrics *from);
+/* Returns the key of `expr` if it is object.get(`var`, key, ...), and otherwise NULL. */
+struct ast_term *policy_object_get_key(const struct ast_expr *expr, const struct ast_term *var);
+
+/* The documents of a rule (rule_documents.c) */
+
+enum document_state { DOCUMENTS_CURRENT, DOCUMENT_STALE, DOCUMENT_MISSING }; /* Worst last. */
+
+/* Adds the documents that a rule of `rego` may read to `documents`, in `arena`. */
+void rule_documents_add(struct arena *arena, struct rule_documents *documents,
+    const struct rego_policy *rego, size_t rego_index);
+/* Returns the worst state among the documents, as the rules of `layer` see them. */
+enum document_state rule_documents_state(const struct rule_documents *documents,
+    const struct policy_layer *layer);
+
 /* Layers (layer.c) */
 
 struct document { /* The parsed content of a document, which layers share. */

@@ -163,14 +163,39 @@ choose_strategy(struct object *object, const struct row_circuit_spec *spec)
 	return ROW_AS_WRITTEN;
 }
 
+static struct trip_evidence
+get_evidence(const struct breaker_settings *s)
+{
+	return (struct trip_evidence){ s->min_volume, s->quorum_percent, s->consecutive_failures };
+}
+
+/* Applies the bundles' settings and then the spec's, which belongs to the namespace. */
+static void
+apply_breaker_layers(struct object *object, struct breaker_settings *s)
+{
+	const struct policy_layer *region = policy_layer(object->tick->active.policy, LEVEL_REGION);
+	const struct setting_layer *layers[BUNDLE_SETTING_LAYERS];
+	size_t n = 0;
+
+	layers_get(object, ROW_CIRCUIT, layers);
+	for (int level = LEVEL_GLOBAL; level >= 0; level--) {
+		for (size_t i = 0; i < SETTING_LAYERS; i++)
+			breaker_settings_apply(s, layers[n++]);
+		if (level == LEVEL_NAMESPACE)
+			breaker_settings_apply(s, read_spec_layer(object, ROW_CIRCUIT));
+		s->trip_evidence[level] = get_evidence(s);
+	}
+	/* A bundle outside a cluster has no scope, and counts as the circuit's own. */
+	if (region != NULL && region->scope.region.len == 0)
+		s->trip_evidence[LEVEL_REGION] = get_evidence(s);
+}
+
 void
 object_breaker_settings(struct object *object, struct breaker_settings *ret)
 {
 	enum { DEFAULT_ERROR_PERCENT = 10 };
 	const struct policy *policy = object->tick->active.policy;
-	const struct setting_layer *layers[BUNDLE_SETTING_LAYERS];
 	struct row_circuit_spec spec;
-	size_t i;
 
 	row_circuit_spec_read(object->spec, &spec);
 	breaker_settings_init(ret);
@@ -178,10 +203,7 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 	ret->is_default_adaptive = wire_get(object->spec, "strategy").tag != VALUE_STRING &&
 	    spec.error_percent == 0;
 	ret->error_percent = spec.error_percent;
-	layers_get(object, ROW_CIRCUIT, layers);
-	for (i = 0; i < BUNDLE_SETTING_LAYERS; i++)
-		breaker_settings_apply(ret, layers[i]);
-	breaker_settings_apply(ret, read_spec_layer(object, ROW_CIRCUIT));
+	apply_breaker_layers(object, ret);
 	object->error_percent = ret->error_percent;
 	object->errors_only = ret->error_percent != 0;
 	object->all_or_none = ret->strategy == ROW_THRESHOLD;

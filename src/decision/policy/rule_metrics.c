@@ -30,6 +30,7 @@ static const struct metric_field {
 	{ { "arrivals" }, false },
 	{ { "cpu_surge" }, false },
 	{ { "capacity" }, false },
+	{ { "zones" }, false },
 };
 
 struct scan {
@@ -50,6 +51,7 @@ static void
 add_path(struct scan *scan, const struct input_path *path)
 {
 	scan->metrics.reads_capacity |= path->n != 0 && str_eq_c(path->keys[0], "capacity");
+	scan->metrics.reads_zone |= path->n != 0 && str_eq_c(path->keys[0], "zone");
 	for (size_t i = 0; i < ARRAY_LEN(metric_fields); i++) {
 		const struct metric_field *field = &metric_fields[i];
 		size_t n = 0;
@@ -98,9 +100,8 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
-/* Returns the key of `expr` if it is object.get(`var`, key, ...), and otherwise NULL. */
-static struct ast_term *
-object_get_key(const struct ast_expr *expr, const struct ast_term *var)
+struct ast_term *
+policy_object_get_key(const struct ast_expr *expr, const struct ast_term *var)
 {
 	const struct ast_list *function;
 	const struct ast_term *object;
@@ -130,7 +131,7 @@ add_object_get(struct scan *scan, const struct ast_expr *first, const struct ast
 	ref = first->call.items[2];
 	if (var->kind != TERM_VAR || !is_input_ref(ref))
 		return false;
-	key = object_get_key(second, var);
+	key = policy_object_get_key(second, var);
 	if (key == NULL || !extend_path(&path, ref->list.items + 1, ref->list.n - 1))
 		return false;
 	if (key->kind == TERM_ARRAY)
@@ -149,6 +150,18 @@ visit_body(struct ast_visitor *visitor, struct ast_body *body)
 		    !add_object_get(visitor->ctx, body->exprs[i], body->exprs[i + 1]))
 			ast_walk_expr(visitor, body->exprs[i]);
 	return true;
+}
+
+void
+rule_metrics_add(struct arena *arena, struct rule_metrics *to, const struct rule_metrics *from)
+{
+	struct scan scan = { arena, *to };
+
+	for (size_t i = 0; i < from->names.n; i++)
+		add_name(&scan, from->names.items[i]);
+	scan.metrics.reads_capacity |= from->reads_capacity;
+	scan.metrics.reads_zone |= from->reads_zone;
+	*to = scan.metrics;
 }
 
 struct rule_metrics

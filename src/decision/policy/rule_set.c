@@ -99,6 +99,8 @@ add_rule(struct rule_set *set, struct rego_policy *rego, size_t i, struct rego_e
 		.scope = "" };
 	rule.reason = constant_reason(&ast->head);
 	rule.metrics = rule_metrics_find(set->arena, rego, i);
+	if (rule.kind == RULE_TRIP)
+		rule_documents_add(set->arena, &rule.documents, rego, i);
 	e = prepare_queries(set, rego, &rule, errors);
 	if (e != OK)
 		return e;
@@ -134,6 +136,38 @@ assign_warnings(struct rule_set *set, const struct rego_policy *rego)
 			rule->objects = infer_rule_objects(&analysis, rule->rego_index);
 	}
 	analysis_fini(&analysis);
+}
+
+/* A definition such as `default trip := set()` is evaluated as the whole document. The first such
+ * definition of a rule gets the matches of the others (rules.c), so it reads whatever they read. */
+static void
+share_reads(struct rule_set *set, const struct rego_policy *rego)
+{
+	struct rule *rules = set->rules.items, *first[RULE__COUNT] = { NULL };
+
+	for (struct rule *rule = rules; rule < rules + set->rules.n; rule++) {
+		struct rule *whole = first[rule->kind];
+
+		if (!rule->is_document)
+			continue;
+		if (whole == NULL || !rule_origin_same_package(&whole->origin, &rule->origin)) {
+			first[rule->kind] = rule;
+			continue;
+		}
+		rule_metrics_add(set->arena, &whole->metrics, &rule->metrics);
+		if (rule->kind == RULE_TRIP)
+			rule_documents_add(set->arena, &whole->documents, rego, rule->rego_index);
+	}
+}
+
+bool
+rule_set_trips_without_calls(const struct rule_set *set)
+{
+	for (size_t i = 0; (set->kinds & RULE_BIT(RULE_TRIP)) != 0 && i < set->rules.n; i++)
+		if (set->rules.items[i].kind == RULE_TRIP &&
+		    set->rules.items[i].metrics.names.n == 0)
+			return true;
+	return false;
 }
 
 static size_t
@@ -189,8 +223,10 @@ rule_set_init(struct rule_set *set, struct rego_policy *rego, struct rego_errors
 		e = add_rule(set, rego, i, errors);
 	if ((set->kinds & RULE_BIT(RULE_WARN)) != 0)
 		assign_warnings(set, rego);
-	if (set->rules.n != 0)
+	if (set->rules.n != 0) {
 		qsort(set->rules.items, set->rules.n, sizeof(*set->rules.items), by_package);
+		share_reads(set, rego);
+	}
 	return e;
 }
 

@@ -75,11 +75,12 @@ fail_type(struct package_run *run, const struct rule *rule, const char *what, st
 /* Collecting members */
 
 /* A formula may leave its range: a floor of -3 and a ceiling of a million simply have no effect.
+ * A headroom that follows the load is capped, because its package must not fail at the peak.
  * Only a number that asks for too many replicas must be a mistake. */
 static bool
 is_usable(enum rule_kind kind, double value)
 {
-	return kind == RULE_AT_MOST || value <= rule_kinds[kind].most;
+	return kind == RULE_AT_MOST || kind == RULE_HEADROOM || value <= rule_kinds[kind].most;
 }
 
 /* `value` is true for a member of a set. */
@@ -311,6 +312,8 @@ add_matches(struct package_run *run, const struct rule_set *set, struct rule_res
 			vec_last(&results->matches).n_omitted++;
 			continue;
 		}
+		if (rule->kind == RULE_HEADROOM && members[i].value > match.value)
+			match.uncapped = members[i].value;
 		match.reason = reason_text(run->arena, members[i].reason);
 		avec_push(run->arena, &results->matches, match);
 	}

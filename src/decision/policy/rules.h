@@ -81,9 +81,15 @@ bool rule_origin_same_package(const struct rule_origin *a, const struct rule_ori
 struct rule_metrics {
 	VEC(struct str) names;
 	bool reads_capacity; /* It names input.capacity. */
+	bool reads_zone; /* It names input.zone. */
 };
 /* Among the names, stands for a computed name, or for a derived value such as the forecast. */
 #define RULE_ANY_METRIC "*"
+
+/* The parts of data.external that a definition may read, such as "status/pay/ok". */
+struct rule_documents {
+	VEC(struct str) paths;
+};
 
 struct rule { /* One definition. */
 	enum rule_kind kind;
@@ -92,6 +98,7 @@ struct rule { /* One definition. */
 	struct str reason; /* Empty if the rule computes it. */
 	size_t rego_index; /* For rego_policy_rule(). */
 	struct rule_metrics metrics;
+	struct rule_documents documents; /* Only for `trip`. */
 	/* The remaining fields are private. */
 	struct rego_query *query;
 	bool is_document; /* The query gives the whole set or object, instead of its members. */
@@ -131,6 +138,9 @@ void rule_set_add_layer(struct rule_set *all, const struct rule_set *rules,
  * of the layer's total, so none can use up another's. */
 uint64_t rule_set_fuel(const struct rule_set *set, enum scope_level level, uint64_t fuel);
 
+/* Returns true if the set has a `trip` that reads no metric, and so needs no calls. */
+bool rule_set_trips_without_calls(const struct rule_set *set);
+
 /* Returns a timer for the rules of a namespace, which share it while they run for one object. Their
  * fuel lasts for about a fifth of it. The rules of outer scopes are trusted, and have only fuel. */
 static inline struct rego_timer
@@ -159,6 +169,8 @@ struct rule_match {
 	double value; /* Whole replicas, or the factor of `headroom`; 0 for a set of reasons. */
 	struct value settings; /* For `settings`: those of its package, which are valid. */
 	bool is_negative; /* The rule gave a number below 0. */
+	bool lacks_document; /* A missing or stale document overrules this `trip`. */
+	double uncapped; /* A `headroom` above its limit, as the rule gave it; otherwise 0. */
 	unsigned n_omitted; /* In a definition's last match: its reasons beyond RULE_REASONS_MAX. */
 	enum rule_effect effect;
 	const char *overruled_by; /* With RULE_OVERRULED, such as "the minimum"; otherwise NULL. */

@@ -2,6 +2,7 @@
  * defaults. The functions are thread-safe as long as their arguments are not shared. */
 #pragma once
 
+#include "base/scope.h"
 #include "api/row/row.h"
 
 enum {
@@ -36,12 +37,18 @@ struct scale_settings {
 #include "decision/settings/settings.def"
 	bool has_stated_stabilization; /* A bundle or the spec sets scale_down.stabilization. */
 };
+struct trip_evidence { /* The settings that say when a verdict has enough calls and agents. */
+	int64_t min_volume, quorum_percent, consecutive_failures;
+};
+
 struct breaker_settings {
 	enum row_strategy strategy; /* The one in effect, also if the spec names none. */
 	/* The spec selects no strategy, so `strategy` applies only to the policy's own verdict. */
 	bool is_default_adaptive;
 	int64_t error_percent; /* 0 if the policy decides. */
 	int64_t open_ms; /* `stated_open_ms`, or the value of auto. */
+	/* For a `trip` of each level: the values without those of any inner scope. */
+	struct trip_evidence trip_evidence[SCOPE_LEVELS];
 #define CIRCUIT(field, name, level, initial, type, help) int64_t field;
 #include "decision/settings/settings.def"
 };

@@ -72,8 +72,14 @@ data_check_new(struct apply *a, struct scope scope, struct str path)
 static enum err
 document_put(struct apply *a, const struct document *d, struct value row, struct value *ret)
 {
+	struct row_document after;
 	enum err e;
 
+	/* Agents must learn that the same content has become stale, or current again. */
+	row_document_read(row, &after);
+	if (after.error.known != d->current.error.known && after.sha256.len != 0 &&
+	    str_eq(after.sha256, d->current.sha256))
+		feed_record_document(a, d->scope, d->path);
 	row = ROW_REWRITE(a->arena, row, document, SCOPE_FIELDS(d->scope),
 	    .path = value_string(d->path), .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_DATA, &d->key, row, a->diag);
@@ -90,7 +96,8 @@ data_replace(struct apply *a, const struct row_document *before, const struct ro
 {
 	const struct document d = { .scope = SCOPE_OF(*before),
 		.path = before->path,
-		.key = key_in_scope(SCOPE_OF(*before), before->path) };
+		.key = key_in_scope(SCOPE_OF(*before), before->path),
+		.current = *before };
 	struct value result;
 	enum err e = OK;
 
@@ -195,17 +202,20 @@ data_public(struct store_txn *txn, struct str feed_key, struct arena *arena, str
     struct diag *diag)
 {
 	struct store_key key = key_from_feed(feed_key);
-	struct value row = VALUE_UNDEF;
+	struct value row = VALUE_UNDEF, error = VALUE_UNDEF;
 	struct row_document d;
 	enum err e = row_get(txn, STORE_DATA, &key, arena, &row, diag);
 
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	row_document_read(row, &d);
+	/* An agent must know that the document is stale, but the error's text can quote the URL. */
+	if (d.error.known)
+		error = ROW_WRITE(arena, failure, .time = value_int(d.error.time));
 	*ret = VALUE_NIL;
 	if (d.sha256.len != 0)
 		*ret = ROW_WRITE(arena, document, .sha256 = value_string(d.sha256),
-		    .size = wire_u64(arena, d.size));
+		    .size = wire_u64(arena, d.size), .error = error);
 	return OK;
 }
 

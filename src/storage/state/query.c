@@ -515,7 +515,8 @@ catalog_add(struct catalog *catalog, enum store_table table, struct value value,
 		avec_push(arena, &catalog->documents,
 		    ((struct catalog_document){ scope_copy(arena, SCOPE_OF(document)),
 			value_str(value_copy(arena, value_string(document.path))),
-			value_str(value_copy(arena, value_string(document.sha256))) }));
+			value_str(value_copy(arena, value_string(document.sha256))),
+			document.error.known }));
 }
 
 enum err

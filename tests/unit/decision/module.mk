@@ -16,6 +16,7 @@ decision_tests = \
 	tests/unit/decision/circuit/test_circuit \
 	tests/unit/decision/circuit/test_circuit_incident \
 	tests/unit/decision/circuit/test_breaker_rules \
+	tests/unit/decision/circuit/test_trip_evidence \
 	tests/unit/decision/circuit/test_rule_properties \
 	tests/unit/decision/limits/test_group_budget \
 	tests/unit/decision/graph/test_call_graph \
@@ -106,6 +107,7 @@ tests_unit_decision_target_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_breaker_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_trip_evidence_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_limits_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_graph_test_call_graph_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -26,7 +26,7 @@ build_rows(struct fixture *fixture, const char *sha256, const char *mode, const 
 }
 
 static void
-begin(struct test_case *test, const char *policy)
+begin_with_volume(struct test_case *test, const char *policy, int min_volume)
 {
 	struct fixture *fixture = &test->fixture;
 	const char *sha256;
@@ -36,12 +36,20 @@ begin(struct test_case *test, const char *policy)
 	sha256 = fixture_bundle(fixture, policy);
 	fixture->revision = 5;
 	fixture->rows = build_rows(fixture, sha256, "auto",
-	    "{\"scope\":\"agent\","
-	    "\"service\":\"pay\",\"labels\":{\"tier\":\"1\"},"
-	    "\"settings\":{\"jitter_percent\":0}}");
+	    arena_printf(fixture->arena,
+		"{\"scope\":\"agent\","
+		"\"service\":\"pay\",\"labels\":{\"tier\":\"1\"},"
+		"\"settings\":{\"jitter_percent\":0,\"min_volume\":%d}}",
+		min_volume));
 	fixture_open(fixture);
 	fixture_run_until(fixture, fixture_has_policy);
 	net_timer_stop(fixture->poll_timer);
+}
+
+static void
+begin(struct test_case *test, const char *policy)
+{
+	begin_with_volume(test, policy, 100);
 }
 
 /* Adds one second of calls and runs the following tick. */
@@ -219,6 +227,57 @@ TEST(old_failures_do_not_reopen_breaker)
 	assert_non_null(strstr(status(&test), "\"state\":\"closed\""));
 	assert_non_null(strstr(status(&test), "\"opens\":1"));
 	fixture_stop(&test.fixture);
+}
+
+static bool
+has_no_query(struct fixture *fixture)
+{
+	const struct local_breaker *local = map_get(&fixture->breakers->local_breakers, STR(KEY));
+
+	return local->query_id == 0;
+}
+
+TEST(disconnected_agent_follows_a_time_window_without_calls)
+{
+	const int64_t from_s = 1900000005, until_s = 1900000100;
+	struct admission_result result;
+	struct test_case test;
+	struct fixture *fixture = &test.fixture;
+
+	begin(&test,
+	    "package rules.a\nimport rego.v1\ntrip contains \"planned\" if {\n"
+	    "	time.now_ns() >= 1900000005000000000\n"
+	    "	time.now_ns() < 1900000100000000000\n}");
+	fixture_disconnect(fixture);
+	while (++test.now_s < until_s + 3) {
+		local_breaker_tick(fixture->breakers, test.now_s * NS_PER_S);
+		net_timer_stop(fixture->breakers->trip_timer);
+		fixture_run_until(fixture, has_no_query);
+		net_timer_stop(fixture->breakers->trip_timer);
+		assert_true(admission_check(fixture->breakers, STR("payments"), STR(""),
+		    test.now_s * NS_PER_S, &result));
+		assert_int_equal(result.allow, test.now_s < from_s || test.now_s >= until_s);
+		assert_true(result.allow || str_eq_c(admission_reason(&result), "planned"));
+	}
+	fixture_stop(fixture);
+}
+
+TEST(spec_does_not_change_the_volume_for_a_rule_of_the_region)
+{
+	static const struct {
+		int min_volume, requests, errors;
+		const char *state;
+	} volumes[] = { { 1000000, 200, 12, "\"open\"" }, { 1, 10, 1, "\"closed\"" } };
+
+	for (size_t i = 0; i < ARRAY_LEN(volumes); i++) {
+		struct test_case test;
+
+		begin_with_volume(&test, TRIP("0.05"), volumes[i].min_volume);
+		run_second(&test, volumes[i].requests, volumes[i].errors);
+		fixture_run_until(&test.fixture, has_verdict);
+		assert_non_null(strstr(status(&test), volumes[i].state));
+		fixture_stop(&test.fixture);
+	}
 }
 
 TEST(verdict_after_override_is_dropped)

@@ -436,6 +436,30 @@ TEST(row_limit_counts_only_new_rows)
 	end(&fixture);
 }
 
+TEST(rule_that_opens_all_zones_covers_an_unlisted_one)
+{
+	static const char *const cases[][2] = { { "{\"all_zones\":true}", "open" },
+		{ "{}", "closed" } };
+	struct cache_fixture fixture;
+	uint64_t generation;
+	uint32_t permits;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		begin(&fixture);
+		assert_int_equal(
+		    state_cache_apply_changes(fixture.cache, 2, 9, 10,
+			json(&fixture,
+			    arena_printf(fixture.arena,
+				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":{"
+				"\"state\":\"open\",\"spec\":{\"scope\":\"zone\"},\"frozen\":%s}}]",
+				cases[i][0])),
+			NULL),
+		    STATE_CACHE_APPLIED);
+		assert_string_equal(zone_state(&fixture, "m", &generation, &permits), cases[i][1]);
+		end(&fixture);
+	}
+}
+
 TEST(an_agent_sees_the_state_of_its_zone)
 {
 	struct cache_fixture fixture;

@@ -142,18 +142,18 @@ TEST(trip_overrules_the_share_of_a_policy)
 	fixture_fini(&w);
 }
 
-TEST(trip_needs_volume_and_quorum)
+TEST(trip_on_metrics_needs_volume_and_quorum)
 {
 	struct fixture w;
 
-	begin(&w, "{}", FILES(MAINTENANCE));
+	begin(&w, "{}", FILES(ERRORS_ABOVE(0.02)));
 	w.tick.explain = true;
 	for (int i = 0; i < 40; i++)
-		second(&w, 3, 1, 0);
+		second(&w, 3, 1, 1);
 	assert_string_equal(state_of(&w), "closed");
-	assert_prefix(explanation(&w),
-	    "maintenance (0.rego:2) matches, but is overruled by a lack");
-	activate(&w, FILES(ERRORS_ABOVE(0.02)));
+	assert_prefix(explanation(&w), "errors (0.rego:2) matches, but is overruled by a lack");
+	fixture_fini(&w);
+	begin(&w, "{}", FILES(ERRORS_ABOVE(0.02)));
 	for (int i = 0; i < 40; i++) {
 		fixture_calls(&w, "faulty", KEY, 1, 100, 20);
 		second(&w, 3, 100, 0);

@@ -54,6 +54,8 @@ assert_results(const char *a, const char *b, const char *expected)
 
 		buf_printf(&e.text, "%s %g %s\n", rule_kinds[match->kind].name, match->value,
 		    rule_match_text(e.arena, match));
+		if (match->uncapped != 0)
+			buf_printf(&e.text, "capped from %g\n", match->uncapped);
 		if (match->n_omitted != 0)
 			buf_printf(&e.text, "%u more\n", match->n_omitted);
 	}
@@ -101,6 +103,12 @@ TEST(rounding_keeps_a_limit_true)
 	    "at_most 100000 y (a.rego:5)\nheadroom 1 y (a.rego:6)\n");
 }
 
+TEST(computed_headroom_is_capped_and_keeps_its_package)
+{
+	assert_results("package rules.a\nheadroom.x := input.n * 3\nat_least.x := 2", NULL,
+	    "headroom 10 x (a.rego:2)\ncapped from 15\nat_least 2 x (a.rego:3)\n");
+}
+
 TEST(failed_package_gives_no_match_and_leaves_the_others)
 {
 	static const char *const faults[] = {
@@ -110,7 +118,6 @@ TEST(failed_package_gives_no_match_and_leaves_the_others)
 		"at_most[8] := 8",
 		"at_most.x.y := 8",
 		"needs.x := 1e9",
-		"headroom.x := 40",
 		"no_scale_in if input.n == 5",
 		"at_most.x := n if some n in [1, input.n]",
 		"at_least.ok := 4",
