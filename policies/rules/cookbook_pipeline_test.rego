@@ -90,9 +90,9 @@ test_trip_opens_its_circuit_and_others_keep_the_default if {
 }
 
 test_circuit_without_calls_is_open_during_its_maintenance if {
-	window := {"service": "billing", "from": "2025-03-14T12:00:01Z", "until": "2025-03-14T12:00:03Z"}
+	window := {"from": "2025-03-14T12:00:01Z", "until": "2025-03-14T12:00:03Z"}
 	ticks := [{"time": friday_noon + (i * 1000000000), "input": {"window": {"samples": 0}}} | some i in [0, 1, 2, 3]]
-	results := regent.pipeline({"kind": "circuit", "service": "billing"}, ticks) with data.external as {"maintenance": [window]}
+	results := regent.pipeline({"kind": "circuit", "service": "billing"}, ticks) with data.external as {"maintenance": {"billing": window}}
 		with data.regent as {}
 	[result.state | some result in results] == ["closed", "open", "open", "closed"]
 }

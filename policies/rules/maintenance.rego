@@ -1,12 +1,10 @@
-# The document maintenance is a list such as
-# [{"service": "billing", "from": "2030-03-09T02:00:00Z", "until": "2030-03-09T04:00:00Z"}].
+# The document maintenance is like
+# {"billing": {"from": "2030-03-09T02:00:00Z", "until": "2030-03-09T04:00:00Z"}}.
 package rules.maintenance
 
-now := time.parse_rfc3339_ns(input.time)
+window := data.external.maintenance[input.service]
 
 trip contains "planned maintenance" if {
-	some window in data.external.maintenance
-	window.service == input.service
-	time.parse_rfc3339_ns(window.from) <= now
-	now < time.parse_rfc3339_ns(window.until)
+	time.parse_rfc3339_ns(input.time) >= time.parse_rfc3339_ns(window.from)
+	time.parse_rfc3339_ns(input.time) < time.parse_rfc3339_ns(window.until)
 }

@@ -2,7 +2,7 @@ package rules.maintenance_test
 
 import data.rules.maintenance
 
-windows := [{"service": "billing", "from": "2030-03-09T02:00:00Z", "until": "2030-03-09T05:00:00+01:00"}]
+windows := {"billing": {"from": "2030-03-09T02:00:00Z", "until": "2030-03-09T05:00:00+01:00"}}
 
 trips(service, utc) if {
 	"planned maintenance" in maintenance.trip with input as {"service": service, "time": utc}

@@ -451,6 +451,7 @@ TEST(rule_that_opens_all_zones_covers_an_unlisted_one)
 			json(&fixture,
 			    arena_printf(fixture.arena,
 				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":{"
+				"\"mode\":\"auto\",\"generation\":3,"
 				"\"state\":\"open\",\"spec\":{\"scope\":\"zone\"},\"frozen\":%s}}]",
 				cases[i][0])),
 			NULL),
