@@ -94,3 +94,11 @@ test_spare_replicas_follow_the_load_and_its_headroom if {
 	size({"parameters": {"spare": 2}}, 10, {}) == 3
 	size({"parameters": {"spare": 2, "business_time_zone": "UTC"}}, 50, {}) == 9
 }
+
+test_circuit_without_calls_is_open_during_its_maintenance if {
+	window := {"from": "2025-03-14T12:00:01Z", "until": "2025-03-14T12:00:03Z"}
+	ticks := [{"time": friday_noon + (i * 1000000000), "input": {"window": {"samples": 0}}} | some i in [0, 1, 2, 3]]
+	results := regent.pipeline({"kind": "circuit", "service": "billing"}, ticks) with data.external as {"maintenance": {"billing": window}}
+		with data.regent as {}
+	[result.state | some result in results] == ["closed", "open", "open", "closed"]
+}
