@@ -2,7 +2,7 @@
 import json
 
 import pytest
-from harness.fleet import OK, REFUSED, run_regent, wait_until, write
+from harness.fleet import OK, REFUSED, run_regent, write
 from harness.scripted_site import started_site
 
 # Each test has a budget of its own, which the label `pool` names.
@@ -28,7 +28,7 @@ POOLS = {
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    with started_site(tmp_path_factory.mktemp("budgets")) as site:
+    with started_site(tmp_path_factory.mktemp("budgets"), validity="1d") as site:
         write(f"{site.folder}/bundle", "pools.rego", RULES)
         put_pools(site, POOLS, "--create-region")
         site.fleet.regent_json("bundle", "push", f"{site.folder}/bundle", "--region", "eu")
@@ -110,7 +110,7 @@ def test_team_takes_no_replicas_from_another_namespace(site):
 def test_dry_run_divides_a_smaller_budget(site):
     members = [start(site, name, "shrinking", 10) for name in ("left", "right")]
     result = put_pools(site, POOLS | {"shrinking": {"max": 10}}, expect=REFUSED)
-    assert f"{members[0].key}: replicas 10 -> 5" in result.err, result
+    assert f"{members[0].key}: 10 -> 5 replicas" in result.err, result
     put_pools(site, POOLS | {"shrinking": {"max": 16}})
     for member in members:
         member.wait_decided(8)

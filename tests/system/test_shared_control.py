@@ -155,6 +155,7 @@ def test_override_above_max_needs_an_approval_to_take_from_its_budget(site):
     push_budget(site, "budget", '"max": 20')
     for each in web, jobs:
         each.start(8, wanted=8)
+    site.fleet.wait_ticks("scale", 2)  # No budget cuts a size at its first tick.
     site.fleet.regent_json("target", "override", web.key, "--replicas", "12")
     override = "target", "override", web.key, "--replicas", "14"
     result = site.fleet.regent(*override)

@@ -284,11 +284,17 @@ edited_row(const struct conflict_check *check)
 {
 	const struct size_change *change = check->change;
 	struct arena *arena = check->arena;
+	struct value row = check->stored.known ? change->row : value_object_from(NULL, 0);
 	struct row_target_spec spec;
 
 	row_target_spec_read(change->spec, &spec);
-	return ROW_REWRITE(arena, check->stored.known ? change->row : value_object_from(NULL, 0),
-	    target, .key = value_string(change->key), .spec = change->spec,
+	/* The old spec's pause ends with it. */
+	if (check->stored.override.from_spec)
+		row = ROW_REWRITE(arena, row, target, .override = VALUE_NIL,
+		    .status = ROW_REWRITE(arena, check->stored.status, status,
+			.override_time = VALUE_NIL));
+	return ROW_REWRITE(arena, row, target, .key = value_string(change->key),
+	    .spec = change->spec,
 	    .desired = wire_u64(arena, state_desired_for_spec(&check->stored, &spec)),
 	    .author_level = value_int(change->author_level),
 	    .changed = ROW_WRITE(arena, change, .time = value_int(clock_wall_ns())));
@@ -296,12 +302,15 @@ edited_row(const struct conflict_check *check)
 
 /* Returns the size that the change fixes, or NO_SIZE. */
 static uint64_t
-fixed_size(const struct size_change *change)
+fixed_size(const struct conflict_check *check)
 {
 	struct row_target_spec spec;
 
-	row_target_spec_read(change->spec, &spec);
-	return spec.known ? scaling_spec_paused_replicas(&spec) : change->override;
+	row_target_spec_read(check->change->spec, &spec);
+	if (!spec.known)
+		return MIN(check->change->override, (uint64_t)SCALE_REPLICAS_MAX);
+	return scaling_spec_is_paused(&spec) ? state_desired_for_spec(&check->stored, &spec) :
+					       NO_SIZE;
 }
 
 static const char *
@@ -319,10 +328,9 @@ find_budget_conflict(const struct conflict_check *check, struct budget_peers *pe
 	if (after.claim.n_memberships == 0)
 		return NULL;
 	edit.rules = &after.rules;
-	edit.after = fixed_size(change) == NO_SIZE ?
+	edit.after = fixed_size(check) == NO_SIZE ?
 	    after.claim :
-	    budget_claim_overridden(check->arena, &after.claim,
-		(uint32_t)MIN(fixed_size(change), (uint64_t)SCALE_REPLICAS_MAX));
+	    budget_claim_overridden(check->arena, &after.claim, (uint32_t)fixed_size(check));
 	if (check->stored.known) {
 		edit.before = evaluate_row(check, change->row).claim;
 		edit.before.size = edit.before.n_memberships != 0 ? edit.before.size :

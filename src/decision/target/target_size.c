@@ -48,6 +48,7 @@ target_read_observation(struct target_ctx *d, const struct pipeline_observed *ob
 	in->delegated = observed->delegated;
 	d->rolling = observed->rolling;
 	d->busy = observed->busy;
+	d->stopping = observed->stopping;
 	d->platform = observed->platform;
 	if (observed->correction.time_ns != d->before.correction_time)
 		d->correction = observed->correction;

@@ -120,9 +120,14 @@ class Site:
 
 
 @contextlib.contextmanager
-def started_site(folder):
-    """Yields a Site whose controller decides every second, and approves no held change."""
-    with running_fleet(0, "--scaling-interval", "1s") as fleet:
+def started_site(folder, validity=None):
+    """Yields a Site whose controller decides every second, and approves no held change.
+
+    With the `validity` of certificates, such as "1d", it has TLS, so that users can have roles.
+    """
+    with running_fleet(
+        0 if validity is None else 1, "--scaling-interval", "1s", validity=validity
+    ) as fleet:
         fleet.any().approves_holds = False
         site = Site(fleet, folder)
         site.reporter.start()

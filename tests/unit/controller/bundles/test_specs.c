@@ -326,7 +326,7 @@ edit_member_at_random(struct workload *w, const char *budget)
 	is_held = put(w, fields, false) != OK;
 	if (is_held) {
 		expect_outcome(ERR_HELD, NULL);
-		overdraws = strstr(m.response.text, "above its maximum") != NULL;
+		overdraws = str_find(m.response.text, STR("above its maximum"), 0) >= 0;
 		assert_int_equal(put(w, fields, true), OK);
 	}
 	if (overdraws || is_held == (is_harmed(w, before) || is_harmed(w->peer, peer_before)))
@@ -428,6 +428,7 @@ TEST(edit_that_collapses_another_member_of_the_budget_is_held)
 	UNUSED(state);
 	activate_rules("eu", BUDGET_RULES);
 	assert_int_equal(put(&large, BOUNDS BUDGET("\"max\":40"), false), OK);
+	small.peer = &large;
 	assert_int_equal(put(&small, BOUNDS BUDGET("\"max\":40"), false), OK);
 	put(&small, BOUNDS BUDGET("\"max\":40,\"weight\":18,\"priority\":1"), false);
 	expect_outcome(ERR_HELD, "large from 20 to 4");
@@ -447,6 +448,7 @@ TEST(end_of_a_pause_is_held_if_the_budget_would_collapse_the_member)
 	assert_int_equal(put(&paused, BOUNDS BUDGET("\"max\":20") PAUSED, false), OK);
 	put(&urgent, "\"min\":18,\"max\":40" BUDGET("\"max\":20"), false);
 	expect_outcome(ERR_HELD, "would keep 38, above its maximum of 20");
+	urgent.peer = &paused;
 	assert_int_equal(put(&urgent, "\"min\":18,\"max\":40" BUDGET("\"max\":20"), true), OK);
 	put(&paused, BOUNDS BUDGET("\"max\":20"), false);
 	expect_outcome(ERR_HELD, "paused from 20 to 2");

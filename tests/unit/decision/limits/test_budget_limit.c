@@ -126,7 +126,8 @@ TEST(extra_replicas_count_until_nobody_observes_them)
 	allow(&w, 6);
 	w.observed.requested_known = true;
 	w.observed.requested = 6;
-	w.observed.replicas = 8;
+	w.observed.replicas = 7;
+	w.observed.stopping = 1;
 	run(&w, -1);
 	assert_int_equal(w.result.claim.held, 8);
 	w.observed.known = false;
@@ -147,13 +148,22 @@ TEST(member_that_loses_a_metric_keeps_its_terms_and_its_size)
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+		struct window_watch watch;
 		struct fixture w;
 
 		begin(&w, rules[i], ROW(MIN_2, ""));
-		set_field(&w, "override", "{\"kind\": \"set\", \"replicas\": 6}");
+		set_field(&w, "spec",
+		    "{\"min\": 6, \"max\": 6, \"metrics\": [" SUMMED("jobs") "]}");
+		assert_true(pipeline_subscription(w.policy, ROW_TARGET, w.row, w.arena, &watch));
+		window_store_watch_begin(w.fleet);
+		window_store_watch(w.fleet, &watch);
+		window_store_watch_end(w.fleet);
 		for (int k = 0; k < 8; k++)
 			run(&w, 3);
-		set_field(&w, "override", "null");
+		set_field(&w, "spec",
+		    "{\"min\": 2, \"max\": 50, \"metrics\": [" SUMMED(
+			"jobs") ", "
+				"{\"name\": \"request_rate\", \"per_replica\": 10}]}");
 		allow(&w, 6);
 		for (int k = 0; k < 12; k++)
 			run(&w, -1);
