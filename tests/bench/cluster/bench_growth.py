@@ -14,6 +14,7 @@ import os
 import re
 import resource
 import socket
+import statistics
 import sys
 import tempfile
 import threading
@@ -28,6 +29,13 @@ from soak_test import DAY, Clock
 SHARED_OBJECTS, KEYS = 100, 10  # of each kind: in the part `agents`, and per agent
 REPORTERS = 10  # agents that divide the objects of the other parts
 RULE_FILES, RULE_TARGETS = 50, 1000
+BUDGETS, BUDGET_ROUNDS = 50, 3
+# A budget has 20 members that need 2 replicas or more, so every second one is exhausted.
+BUDGET_RULE = """package rules.pools
+
+budget[input.labels.pool] := {"max": data.external.pools[input.labels.pool]}
+"""
+BUDGET_MAXIMUMS = {f"pool{i}": (30, 1000)[i % 2] for i in range(BUDGETS)}
 TEAMS, TEAM_TARGETS, TEAM_PACKAGES = 200, 50, 5
 PROMISED_AGENTS = 10000
 TICK_S, TICK_LAG_S, CHECKPOINT_S, SUBSCRIBE_S = 10, 2, 600, 10
@@ -340,6 +348,41 @@ class Benchmark:
         self.report("rules.tick", tick_cpu_ms(leader, ticks))
         check_rules_applied(leader, target(0))
 
+    def budgets(self):
+        """50 budgets over 1,000 targets: the leader's CPU time per tick, over that without them.
+
+        `evaluation` counts only the time of the tick's worker. The two alternate, so that a change
+        of the host's speed affects both.
+        """
+        cluster = self.start_cluster()
+        leader, ticks = cluster.leader(), max(1, self.options.seconds // TICK_S)
+        put_all(leader, "target", RULE_TARGETS, lambda i: (target(i), spec_in_budget(i)))
+        leader.regent_json("data", "put", "pools", "-", stdin=json.dumps(BUDGET_MAXIMUMS))
+        shares = [range(first, RULE_TARGETS, REPORTERS) for first in range(REPORTERS)]
+        self.start_agents(cluster, [outcomes(dict.fromkeys(own, RATE)) for own in shares])
+        wait_until(lambda: has_full_window(leader), TIMEOUT_S, "the metric windows are full")
+        folder = self.stack.enter_context(tempfile.TemporaryDirectory())
+        fleet.write(folder, "pools.rego", BUDGET_RULE)
+
+        def measure():
+            tick_cpu_ms(leader, 1)  # The first ticks record the new bundle in every target.
+            count, seconds = scaling_ticks(leader), evaluation_seconds(leader)
+            process_ms = tick_cpu_ms(leader, ticks)
+            seconds = evaluation_seconds(leader) - seconds
+            return process_ms, 1000 * seconds / (scaling_ticks(leader) - count)
+
+        without, within = [], []
+        for _ in range(BUDGET_ROUNDS):
+            without.append(measure())
+            leader.regent_json("bundle", "push", folder, "--region", "eu", "--approve", "benchmark")
+            within.append(measure())
+            check_rules_applied(leader, target(0))
+            leader.regent_json("bundle", "rollback", "--region", "eu")
+        for i, name in enumerate(("tick", "evaluation")):
+            base, cost = (statistics.median(row[i] for row in rows) for rows in (without, within))
+            self.report(f"budgets.none.{name}", base)
+            self.report(f"budgets.{name}.over_none", cost / base)
+
     def layers(self):
         """200 teams with five packages each, over 10,000 targets, beside one bundle for all.
 
@@ -468,6 +511,14 @@ def spec_for_rules(i):
     return {**(SCALED, FORECAST)[i % 2], **rule_files.labels_and_parameters(i)}
 
 
+def spec_in_budget(i):
+    return {**(SCALED, FORECAST)[i // BUDGETS % 2], "labels": {"pool": f"pool{i % BUDGETS}"}}
+
+
+def evaluation_seconds(member):
+    return member.metric('regent_tick_seconds_sum{kind="scale"}')
+
+
 def write_team_rules(folder, team, condition="true"):
     """Writes packages that match every target, and leave its size as it is."""
     for n in range(TEAM_PACKAGES):
@@ -550,7 +601,7 @@ def write_guide(rows):
         file.write(text)
 
 
-PARTS = ("agents", "largest", "quiet", "targets", "rules", "layers", "failover")
+PARTS = ("agents", "largest", "quiet", "targets", "rules", "budgets", "layers", "failover")
 COMPARED = ("agents", "quiet", "targets")
 
 

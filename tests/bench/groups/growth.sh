@@ -32,6 +32,9 @@ group_growth() {
 		targets.agent.writes) set -- MB/day '<=' 50 ;;
 		rules.none.tick) set -- ms ;;
 		rules.tick) set -- ms '<=' 1000 ;;
+		budgets.none.*) set -- ms ;;
+		budgets.tick.over_none) set -- x '<=' 1.1 ;;
+		budgets.evaluation.over_none) set -- x ;;
 		layers.*tick) set -- ms ;;
 		layers.over_one_bundle) set -- x '<=' 1 ;;
 		layers.document.memory) set -- MiB '<=' 40 ;; # A copy for each team takes over 200.

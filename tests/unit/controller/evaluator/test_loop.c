@@ -481,25 +481,65 @@ check_settled(struct shared_budgets *s)
 		    (i % 2 == 1 && connections == CONNECTIONS));
 }
 
-TEST(budgets_hold_under_random_needs_across_slices_and_leaders)
+/* Creates the members with two replicas each. Each three of them have the same priority. */
+static void
+start_members(struct shared_budgets *s)
 {
-	struct shared_budgets s = { .reported_s = now_ns / NS_PER_S };
-
-	rng_seed(&s.rng, 1);
+	*s = (struct shared_budgets){ .reported_s = now_ns / NS_PER_S };
+	rng_seed(&s->rng, 1);
 	for (size_t i = 0; i < MEMBERS; i++) {
-		s.keys[i] = arena_printf(m.f->arena, "ap/team%zu/deployment/t%zu", i % 3, i);
-		s.needs[i] = s.running[i] = 2;
+		s->keys[i] = arena_printf(m.f->arena, "ap/team%zu/deployment/t%zu", i % 3, i);
+		s->needs[i] = s->running[i] = 2;
 		does(m.f, STATE_PUT_TARGET,
 		    json(m.f,
 			"{\"key\":\"%s\",\"spec\":{\"min\":1,\"max\":30,\"replicas\":2,"
 			"\"metrics\":[{\"name\":\"request_rate\",\"per_replica\":%d}],"
 			"\"settings\":{\"scale_down\":{\"stabilization\":\"20s\"}},"
 			"\"parameters\":{\"priority\":%zu,\"pool\":%zu}}}",
-			s.keys[i], CALLS_PER_REPLICA, i / 3, 10 * (i % 2)));
+			s->keys[i], CALLS_PER_REPLICA, i / 3, 10 * (i % 2)));
 	}
 	activate_rules("ap", BUDGET_RULES);
 	m.replica.revision = status_of(m.f).revision;
-	run_members(&s, 90);
+	run_members(s, 90);
+}
+
+static void
+delete_members(const struct shared_budgets *s)
+{
+	for (size_t i = 0; i < MEMBERS; i++)
+		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", s->keys[i]));
+	advance_30_s();
+}
+
+TEST(surge_takes_the_free_room_before_the_next_tick)
+{
+	struct shared_budgets s;
+	int64_t tick_ns;
+
+	start_members(&s);
+	s.needs[2] = 24;
+	run_members(&s, 300);
+	assert_int_equal(desired_of(s.keys[2]), 24);
+	for (tick_ns = last_tick_ns(ROW_TARGET); last_tick_ns(ROW_TARGET) == tick_ns;)
+		step_members(&s);
+	tick_ns = last_tick_ns(ROW_TARGET);
+	s.needs[6] = 20;
+	run_members(&s, 8);
+	assert_int_equal(last_tick_ns(ROW_TARGET), tick_ns);
+	assert_int_equal(desired_of(s.keys[6]), 4);
+	assert_int_equal(desired_of(s.keys[2]), 24);
+	/* Only the ticks preempt. */
+	run_members(&s, 300);
+	assert_int_equal(desired_of(s.keys[6]) + desired_of(s.keys[2]), GPUS - 2 * (MEMBERS - 2));
+	assert_in_range(desired_of(s.keys[6]), 19, 22);
+	delete_members(&s);
+}
+
+TEST(budgets_hold_under_random_needs_across_slices_and_leaders)
+{
+	struct shared_budgets s;
+
+	start_members(&s);
 	for (int phase = 0; phase < 6; phase++) {
 		object_cost_ns = phase % 2 * 35 * NS_PER_MS; /* A slice then has three targets. */
 		s.has_faults = true;
@@ -512,9 +552,7 @@ TEST(budgets_hold_under_random_needs_across_slices_and_leaders)
 		check_settled(&s);
 	}
 	object_cost_ns = 0;
-	for (size_t i = 0; i < MEMBERS; i++)
-		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", s.keys[i]));
-	advance_30_s();
+	delete_members(&s);
 }
 
 /* Rollouts */
