@@ -130,6 +130,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/helpers.c \
 	src/controller/handlers/data.c \
 	src/controller/handlers/explain.c \
+	src/controller/handlers/explain_budgets.c \
+	src/controller/handlers/explain_budgets.h \
 	src/controller/handlers/explain_rules.c \
 	src/controller/handlers/explain_rules.h \
 	src/controller/handlers/handlers.c \

@@ -185,3 +185,33 @@ def test_backtest_replaces_one_layer(company):
     assert rows[CART]["last"]["candidate"] == 10 and rows[CART]["last"]["baseline"] <= 3, rows
     unchanged = company.json("sue", "policy", "replay", "1", *SHOP)
     assert unchanged["baseline"] == unchanged["candidate"], unchanged
+
+
+def test_budget_names_only_the_waiting_targets_that_the_caller_may_read(company):
+    fleet = company.fleet
+    own, peer, foreign = (f"us/{name}" for name in ("shop/job/own", "shop/job/peer", "blog/job/x"))
+    rules = """package rules.limits
+
+budget["the GPUs"] := {"max": 3, "weight": 0.5}
+
+needs["the plan"] := 4
+"""
+    for key in own, peer, foreign:
+        spec = SPEC + "replicas: 2\n"
+        fleet.regent_json("target", "put", key, "-", "--create-region", stdin=spec)
+    company.push(("--region", "us"), rules)
+    company.add_viewer("tom", ("--region", "us", "--namespace", "shop"))
+
+    def waiting():
+        budgets = fleet.regent_json("explain", "target", own).get("budgets", [])
+        return [member["key"] for budget in budgets for member in budget["waiting"]]
+
+    wait_until(lambda: waiting() == [own, foreign, peer], 60, waiting)
+    text = company.run("tom", "explain", "target", own).out
+    assert "budget 3: the GPUs (us: limits.rego:3), decides" in text, text
+    assert "the GPUs (us: limits.rego:3): 3 of 3 in use, by 3 targets." in text, text
+    assert "This target uses 1, with a weight of 0.5 and a priority of 0." in text, text
+    assert f"this target (2 of 4 replicas), {peer} (2 of 4 replicas), and 1 other target." in text
+    for flag in "--verbose", "--json":
+        text = company.run("tom", "explain", "target", own, flag).out
+        assert peer in text and "blog" not in text, text

@@ -14,6 +14,7 @@ enum { EXPLAIN_LABEL_WIDTH = 14 }; /* columns of a label such as "Last change:" 
 	FIELD(local_breakers, ANY, OPTIONAL, "agents whose local breaker is open") \
 	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
 	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
+	FIELD(budgets, ANY, OPTIONAL, "a target's budgets and their use") \
 	FIELD(now_error, ANY, OPTIONAL, "error of evaluating now") \
 	FIELD(newest, ANY, OPTIONAL, \
 	    "latest decision, if it has no recorded " \

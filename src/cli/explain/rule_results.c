@@ -14,7 +14,7 @@ WIRE_STRUCT(rule_list, RULE_LIST)
 	FIELD(line, ANY, REQUIRED, "of the definition or the error") \
 	FIELD(error, ANY, OPTIONAL, "of a failed package") \
 	FIELD(kind, ANY, OPTIONAL, "such as at_least") \
-	FIELD(value, ANY, OPTIONAL, "replicas, or the factor of headroom") \
+	FIELD(value, ANY, OPTIONAL, "replicas, the factor of headroom, or a budget's maximum") \
 	FIELD(reason, ANY, OPTIONAL, "the rule's reason") \
 	FIELD(effect, STR, OPTIONAL, "decided, overruled or satisfied") \
 	FIELD(overruled_by, ANY, OPTIONAL, "what takes precedence")

@@ -316,6 +316,21 @@ add_surges(struct summary *s, const struct row_target *target)
 }
 
 static void
+add_budgets(struct summary *s)
+{
+	struct value budgets = s->result->budgets;
+
+	for (uint32_t i = 0; budgets.tag == VALUE_ARRAY && i < budgets.len; i++) {
+		struct value lines = wire_get(budgets.items[i], "lines");
+
+		for (uint32_t k = 0; lines.tag == VALUE_ARRAY && k < lines.len; k++) {
+			buf_printf(s->out, "%-*s", EXPLAIN_LABEL_WIDTH, k == 0 ? "Budget:" : "");
+			add_field(s->out, "", lines.items[k], "\n");
+		}
+	}
+}
+
+static void
 summarize_target(struct summary *s)
 {
 	struct row_target target;
@@ -327,6 +342,7 @@ summarize_target(struct summary *s)
 	add_limit(s, &target);
 	add_surges(s, &target);
 	explain_rule_lines(s->now.rule_results, s->rule_lines_max, s->out);
+	add_budgets(s);
 	if (value_defined(s->now.input))
 		add_metrics(s);
 	add_field(&s->line, "", s->now.missing_metrics, "");

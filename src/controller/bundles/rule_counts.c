@@ -129,9 +129,10 @@ static const char *
 describe_match(struct arena *arena, const struct rule_match *match)
 {
 	const struct rule_kind_info *kind = &rule_kinds[match->kind];
+	bool has_number = kind->type == RULE_TYPE_NUMBERS || kind->type == RULE_TYPE_BUDGETS;
 
 	return arena_printf(arena, "%s%s: %s", kind->name,
-	    kind->type == RULE_TYPE_NUMBERS ? arena_printf(arena, " %g", match->value) : "",
+	    has_number ? arena_printf(arena, " %.15g", match->value) : "",
 	    rule_match_text(arena, match));
 }
 

@@ -13,6 +13,7 @@
 
 #include "controller/bundles/validate.h"
 #include "controller/evaluator/evaluator.h"
+#include "controller/handlers/explain_budgets.h"
 #include "controller/handlers/explain_rules.h"
 #include "controller/handlers/internal.h"
 #include "controller/replica/eval_inputs.h"
@@ -42,6 +43,7 @@ struct explain {
 	char rules_error[DIAG_TEXT_MAX];
 	/* The evaluation for the current moment. */
 	struct value now;
+	struct value budgets; /* as of the last tick */
 	bool own_policy; /* a bundle may give the need, so the spec needs no goal */
 	/* The latest Prometheus results, if this member leads. */
 	bool has_queried;
@@ -534,6 +536,17 @@ explain_circuit_now(struct explain *explain)
 }
 
 static void
+add_budgets(struct explain *explain, const struct rule_results *rules, struct arena *arena)
+{
+	struct value budgets;
+
+	explain->e = explain_budgets(arena, explain->request->replica, viewer_of(explain),
+	    explain->object, rules, &budgets, &explain->diag);
+	if (explain->e == OK)
+		explain->budgets = value_copy(explain->request->arena, budgets);
+}
+
+static void
 explain_target_now(struct explain *explain)
 {
 	struct windows *windows = get_handlers(explain->request)->windows;
@@ -560,6 +573,7 @@ explain_target_now(struct explain *explain)
 	} else {
 		memcpy(explain->now_error, diag.text, sizeof(diag.text));
 	}
+	add_budgets(explain, e == OK ? &result.rules : NULL, arena);
 	policy_free(policy);
 	arena_free(arena);
 }
@@ -721,7 +735,7 @@ explain_done(void *data)
 			local_breakers_get(get_handlers(explain->request)->registry,
 			    explain->request->arena, explain->ref.key) },
 		{ "edges", list_edges(explain) }, { "missing", wire_text_c(explain->missing) },
-		{ "now", explain->now },
+		{ "now", explain->now }, { "budgets", explain->budgets },
 		{ "now_error",
 		    explain->now_error[0] == '\0' ? VALUE_UNDEF :
 						    value_string_c(explain->now_error) },

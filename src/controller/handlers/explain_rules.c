@@ -20,19 +20,29 @@ explain_may_read(struct explain_viewer viewer, enum scope_level level)
 
 /* Results */
 
+/* Returns the number of a match, or undefined if it has none or the viewer may not see it. */
+static struct value
+match_number(struct arena *arena, struct explain_viewer viewer, const struct rule_match *match,
+    bool has_effect)
+{
+	/* The row of every member has the maximum of its budget. */
+	if (match->kind == RULE_BUDGET)
+		return value_number_from_double(arena, match->value);
+	if (rule_kinds[match->kind].type != RULE_TYPE_NUMBERS)
+		return VALUE_UNDEF;
+	/* The trace of a decision has the number that decided it. */
+	if (explain_may_read(viewer, match->origin.level) ||
+	    (has_effect && match->effect == RULE_DECIDED))
+		return metric_round(arena, match->value);
+	return VALUE_UNDEF;
+}
+
 static struct value
 match_value(struct arena *arena, struct explain_viewer viewer, const struct rule_match *match,
     bool has_effect)
 {
-	const struct rule_kind_info *kind = &rule_kinds[match->kind];
-	/* The trace of a decision has the number that decided it. */
-	bool shows_value = explain_may_read(viewer, match->origin.level) ||
-	    (has_effect && match->effect == RULE_DECIDED);
-
-	return OBJECT(arena, { "kind", value_string_c(kind->name) },
-	    { "value",
-		kind->type == RULE_TYPE_NUMBERS && shows_value ? metric_round(arena, match->value) :
-								 VALUE_UNDEF },
+	return OBJECT(arena, { "kind", value_string_c(rule_kinds[match->kind].name) },
+	    { "value", match_number(arena, viewer, match, has_effect) },
 	    { "reason", value_string_c(match->reason) },
 	    { "scope", value_string_c(match->origin.scope) },
 	    { "package", value_string_c(match->origin.package) },
@@ -112,10 +122,11 @@ explain_conditions_at(struct arena *arena, const struct policy_layer *layer,
 static const char *
 rule_path(struct arena *arena, const struct rule *rule)
 {
+	enum rule_result_type type = rule_kinds[rule->kind].type;
 	struct buf key = { 0 };
 	const char *path;
 
-	if (rule_kinds[rule->kind].type == RULE_TYPE_NUMBERS && rule->reason.len != 0) {
+	if ((type == RULE_TYPE_NUMBERS || type == RULE_TYPE_BUDGETS) && rule->reason.len != 0) {
 		buf_add_byte(&key, '[');
 		value_to_json(value_string(rule->reason), JSON_COMPACT, &key);
 		buf_add_byte(&key, ']');

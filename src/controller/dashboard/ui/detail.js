@@ -214,7 +214,7 @@ function renderExplanation(id, t, row, data) {
 	const [lead, reason, details] = (id.circuit ? explainCircuit : explainTarget)(formatClock(t, 1), row, shown, data);
 	const rules = Object.values((Array.isArray(shown.explanation) ? null : shown.explanation) ?? explanation.explanation ?? {}).join('\n');
 	return html`<section class="explanation"><p class="lead"><b>${lead}${reason ? ':' : '.'}</b> ${sentence(reason)}</p>
-<div>${details}${renderRuleResults((at ? explanation : shown).rule_results)}${rules && html`<details><summary>Conditions of the rules</summary><pre>${rules}</pre></details>`}
+<div>${details}${renderRuleResults((at ? explanation : shown).rule_results)}${explanation.budgets?.map(b => html`<p><b>Budget</b> ${b.lines.join(' ')}</p>`)}${rules && html`<details><summary>Conditions of the rules</summary><pre>${rules}</pre></details>`}
 <p class="dim small">${explanation.error?.message ?? renderDecision(data, decision)}</p>
 ${renderJson('Rule values of that decision', explanation.rules)}</div>
 <div><h2>Policy input${shown.input?.window?.seconds && `, over ${shown.input.window.seconds} s`}</h2>${renderInput(shown, explanation, data)}</div></section>`;
