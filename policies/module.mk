@@ -16,6 +16,8 @@ EXTRA_DIST += \
 	policies/rules/calendar.rego \
 	policies/rules/calendar_test.rego \
 	policies/rules/cookbook_pipeline_test.rego \
+	policies/rules/cost.rego \
+	policies/rules/cost_test.rego \
 	policies/rules/critical.rego \
 	policies/rules/critical_list.rego \
 	policies/rules/critical_list_test.rego \
@@ -28,6 +30,8 @@ EXTRA_DIST += \
 	policies/rules/errors_test.rego \
 	policies/rules/freeze.rego \
 	policies/rules/freeze_test.rego \
+	policies/rules/gpus.rego \
+	policies/rules/gpus_test.rego \
 	policies/rules/hysteresis.rego \
 	policies/rules/hysteresis_test.rego \
 	policies/rules/latency.rego \

@@ -32,7 +32,7 @@ test_target_that_opts_into_nothing_follows_its_load if {
 	size({}, 80, {}) == 8
 }
 
-test_floor_and_ceiling_leave_the_load_a_range if {
+test_floor_and_budget_leave_the_load_a_range if {
 	documents := {"database": {"connections": 160}}
 	size(critical, 20, documents) == 6
 	size(critical, 70, documents) == 7
@@ -40,12 +40,14 @@ test_floor_and_ceiling_leave_the_load_a_range if {
 }
 
 test_ceiling_overrules_a_floor_and_is_named if {
-	result := outcome(critical, {"request_rate": 20}, {"database": {"connections": 100}})
+	result := outcome(critical, {"request_rate": 20}, {"platform": {"max_replicas": 5}})
 	result.desired == 5
-	contains(result.reason, "database connections")
+	contains(result.reason, "the platform's limit")
 }
 
-test_ceiling_does_not_become_the_size_without_metrics if {
+test_budget_does_not_cut_a_floor_of_its_bundle if size(critical, 20, {"database": {"connections": 100}}) == 6
+
+test_budget_does_not_become_the_size_without_metrics if {
 	outcome({"parameters": {"pool": 20}}, {}, {"database": {"connections": 600}}).desired == 4
 }
 
@@ -93,4 +95,42 @@ test_spare_replicas_follow_the_load_and_its_headroom if {
 	size({"parameters": {"spare": 2}}, 300, {}) == 32
 	size({"parameters": {"spare": 2}}, 10, {}) == 3
 	size({"parameters": {"spare": 2, "business_time_zone": "UTC"}}, 50, {}) == 9
+}
+
+# Returns the sizes of several targets at each tick of a minute. `specs` are merged into `web`.
+shared_sizes(specs, request_rates, documents) := [[result.desired | some result in tick] | some tick in results] if {
+	targets := [object.union(web, spec) | some spec in specs]
+	inputs := [{"metrics": {"request_rate": rate}} | some rate in request_rates]
+	ticks := [{"time": friday_noon + (i * 10000000000), "input": inputs} | some i in numbers.range(0, 6)]
+	results := regent.pipeline(targets, ticks) with data.external as documents with data.regent as {}
+}
+
+test_services_of_two_teams_share_the_connections if {
+	orders := {"key": "eu/shop/deployment/orders", "desired": 2, "parameters": {"pool": 25}}
+	posts := {"key": "eu/blog/deployment/posts", "desired": 10, "parameters": {"pool": 10}}
+	shared_sizes([orders, posts], [300, 100], {"database": {"connections": 200}})[6] == [4, 10]
+}
+
+models := [
+	{"key": "eu/ml/deployment/train", "desired": 9, "parameters": {"gpus": 1}},
+	{"key": "eu/search/deployment/rank", "desired": 3, "parameters": {"gpus": 1}},
+]
+
+test_higher_priority_takes_gpus_once_they_are_free if {
+	sizes := shared_sizes(models, [100, 70], {"gpus": {"max": 12, "priorities": {"search/rank": 1}}})
+	sizes[0][1] == 3
+	sizes[6] == [5, 7]
+	every tick in sizes { sum(tick) <= 12 }
+}
+
+test_equal_priority_takes_no_gpus if shared_sizes(models, [100, 70], {"gpus": {"max": 12}})[6] == [9, 3]
+
+test_each_team_stays_within_its_own_cost if {
+	targets := [
+		{"key": "eu/shop/deployment/web", "desired": 20, "labels": {"size": "small"}},
+		{"key": "eu/shop/deployment/search", "desired": 2},
+		{"key": "eu/blog/deployment/web", "desired": 1},
+	]
+	costs := {"limits": {"shop": 3, "blog": 1}, "prices": {"small": 0.05, "other": 0.4}}
+	shared_sizes(targets, [200, 300, 300], {"costs": costs})[6] == [20, 5, 2]
 }

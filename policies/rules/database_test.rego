@@ -2,11 +2,11 @@ package rules.database_test
 
 import data.rules.database
 
-ceilings(parameters) := result if {
-	result := database.at_most with input.spec.parameters as parameters
+budgets(parameters) := result if {
+	result := database.budget with input.spec.parameters as parameters
 		with data.external.database.connections as 200
 }
 
-test_all_pools_fit_into_the_connections if ceilings({"pool": 30}) == {"database connections": 6}
+test_each_replica_counts_with_its_pool if budgets({"pool": 30}) == {"database connections": {"max": 200, "weight": 30}}
 
-test_target_without_a_pool_has_no_ceiling if count(ceilings({})) == 0
+test_target_without_a_pool_is_no_member if count(budgets({})) == 0

@@ -73,7 +73,9 @@ def test_every_command_of_the_tutorial_succeeds(tmp_path):
     assert "data.regent.scaling.desired_replicas" in output
     assert "PASS: " in output
     assert '"a critical service" (eu: critical.rego:3) asks for at least 6' in output
-    assert '"database connections" (eu: database.rego:3) allows at most 8' in output
+    assert (
+        '"database connections" (eu: database.rego:3) has a budget of 80, with room for 8' in output
+    )
 
 
 def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
@@ -100,11 +102,11 @@ def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
 
 
 def test_rules_of_the_guides_pass_their_tests_and_are_accepted_together(dev, tmp_path):
-    for page in "policies", "autoscaling":
+    for page in "policies", "autoscaling", "budgets":
         for text in code_blocks(f"src/docs/guides/{page}.md", "rego"):
             package = text.split()[1]
             write(str(tmp_path), f"{package}.rego", text)
-    assert "PASS: 2/2" in run_regent("test", str(tmp_path)).out
+    assert "PASS: 3/3" in run_regent("test", str(tmp_path)).out
     result = dev.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == 0, result
 
@@ -191,8 +193,10 @@ UNUSUAL_DATA = {
     "queues": {"*": {"drain": "1s", "rate": 99, "max_age": "1s"}},
     "external": {
         "calendar": {"time_zone": "Asia/Tokyo", "busy": ["2025-03-14"]},
+        "costs": {"limits": {"shop": 0}, "prices": {"other": 9}},
         "database": {"connections": 1},
         "freeze": {"active": True},
+        "gpus": {"max": 1, "priorities": {"search/train": 9}},
         "platform": {"max_replicas": 1},
         "sale": {"active": True},
         "services": {"critical": ["blog/checkout"], "degraded": ["payments"]},

@@ -7,7 +7,7 @@ static const struct option override_table[] = { CLIENT_OPTIONS,
 	{ "replicas", 0, OPTION_NUMBER, AT(replicas), "N",
 	    "Run this many replicas (default: keep the current count)", NULL },
 	{ "approve", 0, OPTION_TEXT, AT(confirm.rollout.approve), "REASON",
-	    "Exceed max even if other targets of the group lose replicas", NULL },
+	    "Exceed max even if other members of a budget lose replicas", NULL },
 	OPTIONS_OVERRIDE, { 0 } };
 
 static enum exit_code
