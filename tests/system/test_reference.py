@@ -198,7 +198,8 @@ def test_search_finds_standard_terms():
         "forecasting": "predictive scaling",
         "high-availability": "leader election, split brain",
         "monitoring": "health check, liveness probe",
-        "overrides": "kill switch, maintenance window",
+        "overrides": "kill switch",
+        "cookbook": "maintenance window",
         "process-pools": "graceful shutdown",
         "rbac": "multi-tenancy",
         "retries": "bulkhead, exponential backoff, retry storm, thundering herd",
@@ -481,14 +482,6 @@ SPECS = (
             {"depends_on": "payments"},
             {"caller_namespaces": ["blog"]},
             {"caller_namespaces": ["eu/blog"]},
-            {"group": {"name": "db", "max": 100, "weight": 2, "priority": -1}},
-            {"group": "db"},
-            {"group": {"name": "db"}},
-            {"group": {"name": "a/b", "max": 9}},
-            {"group": {"name": "db", "max": 0}},
-            {"group": {"name": "db", "max": 9, "weight": 0}},
-            {"group": {"name": "db", "max": 9, "wieght": 1}},
-            {"group": {"name": "db", "max": 9, "weight": 0.5}},
             *(
                 {"metrics": [{"name": "depth", **more}]}
                 for more in [

@@ -90,6 +90,7 @@ struct rule_metrics {
 	bool reads_capacity; /* It names input.capacity. */
 	bool may_read_need; /* It names input.need, or computes the name of a field. */
 	bool may_read_size; /* It may read a count of the target's replicas, or input.history. */
+	bool reads_zone; /* It names input.zone. */
 };
 /* Among the names, stands for a computed name, or for a derived value such as the forecast. */
 #define RULE_ANY_METRIC "*"
@@ -99,6 +100,11 @@ struct rule_metrics {
 /* Returns true if RULE_NEED_METRIC is among the names. */
 bool rule_metrics_has_need(const struct rule_metrics *metrics);
 
+/* The parts of data.external that a definition may read, such as "status/pay/ok". */
+struct rule_documents {
+	VEC(struct str) paths;
+};
+
 struct rule { /* One definition. */
 	enum rule_kind kind;
 	enum rule_objects objects;
@@ -106,6 +112,7 @@ struct rule { /* One definition. */
 	struct str reason; /* Empty if the rule computes it. */
 	size_t rego_index; /* For rego_policy_rule(). */
 	struct rule_metrics metrics;
+	struct rule_documents documents; /* Only for `trip`. */
 	/* The remaining fields are private. */
 	struct rego_query *query;
 	bool is_document; /* The query gives the whole set or object, instead of its members. */
@@ -146,6 +153,9 @@ void rule_set_add_layer(struct rule_set *all, const struct rule_set *rules,
 /* Returns the fuel for one package of a layer. It is at most `fuel`. The packages get equal parts
  * of the layer's total, so none can use up another's. */
 uint64_t rule_set_fuel(const struct rule_set *set, enum scope_level level, uint64_t fuel);
+
+/* Returns true if the set has a `trip` that reads no metric, and so needs no calls. */
+bool rule_set_trips_without_calls(const struct rule_set *set);
 
 /* Returns a timer for the rules of a namespace, which share it while they run for one object. Their
  * fuel lasts for about a fifth of it. The rules of outer scopes are trusted, and have only fuel. */
@@ -189,6 +199,8 @@ struct rule_match {
 	struct budget_terms budget; /* For `budget`, whose `value` is its maximum. */
 	struct value settings; /* For `settings`: those of its package, which are valid. */
 	bool is_negative; /* The rule gave a number below 0. */
+	bool lacks_document; /* A missing or stale document overrules this `trip`. */
+	double uncapped; /* A `headroom` above its limit, as the rule gave it; otherwise 0. */
 	unsigned n_omitted; /* In a definition's last match: its reasons beyond RULE_REASONS_MAX. */
 	enum rule_effect effect;
 	const char *overruled_by; /* With RULE_OVERRULED, such as "the minimum"; otherwise NULL. */
