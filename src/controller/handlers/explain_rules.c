@@ -28,11 +28,13 @@ match_value(struct arena *arena, struct explain_viewer viewer, const struct rule
 	/* The trace of a decision has the number that decided it. */
 	bool shows_value = explain_may_read(viewer, match->origin.level) ||
 	    (has_effect && match->effect == RULE_DECIDED);
+	struct value number = VALUE_UNDEF;
 
-	return OBJECT(arena, { "kind", value_string_c(kind->name) },
-	    { "value",
-		kind->type == RULE_TYPE_NUMBERS && shows_value ? metric_round(arena, match->value) :
-								 VALUE_UNDEF },
+	if (match->kind == RULE_BUDGET) /* The row of every member has its maximum. */
+		number = value_number_from_double(arena, match->value);
+	else if (kind->type == RULE_TYPE_NUMBERS && shows_value)
+		number = metric_round(arena, match->value);
+	return OBJECT(arena, { "kind", value_string_c(kind->name) }, { "value", number },
 	    { "uncapped",
 		match->uncapped != 0 && shows_value ? metric_round(arena, match->uncapped) :
 						      VALUE_UNDEF },
@@ -115,10 +117,11 @@ explain_conditions_at(struct arena *arena, const struct policy_layer *layer,
 static const char *
 rule_path(struct arena *arena, const struct rule *rule)
 {
+	enum rule_result_type type = rule_kinds[rule->kind].type;
 	struct buf key = { 0 };
 	const char *path;
 
-	if (rule_kinds[rule->kind].type == RULE_TYPE_NUMBERS && rule->reason.len != 0) {
+	if ((type == RULE_TYPE_NUMBERS || type == RULE_TYPE_BUDGETS) && rule->reason.len != 0) {
 		buf_add_byte(&key, '[');
 		value_to_json(value_string(rule->reason), JSON_COMPACT, &key);
 		buf_add_byte(&key, ']');
