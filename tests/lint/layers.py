@@ -141,7 +141,7 @@ PUBLIC_HEADERS = {
         "decision/graph/edge_state.def",
         "decision/capacity/capacity.h",
         "decision/capacity/symptom.def",
-        "decision/limits/group_budget.h",
+        "decision/limits/budget_division.h",
         "decision/breaker/answers.h",
         "decision/breaker/call_clock.h",
         "decision/breaker/limiter.h",

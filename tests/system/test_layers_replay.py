@@ -209,7 +209,7 @@ needs["the plan"] := 4
     wait_until(lambda: waiting() == [own, foreign, peer], 60, waiting)
     text = company.run("tom", "explain", "target", own).out
     assert "budget 3: the GPUs (us: limits.rego:3), decides" in text, text
-    assert "the GPUs (us: limits.rego:3): 3 of 3 in use, by 3 targets." in text, text
+    assert '"the GPUs" (us: limits.rego:3): 3 of 3 in use, by 3 targets.' in text, text
     assert "This target uses 1, with a weight of 0.5 and a priority of 0." in text, text
     assert f"this target (2 of 4 replicas), {peer} (2 of 4 replicas), and 1 other target." in text
     for flag in "--verbose", "--json":

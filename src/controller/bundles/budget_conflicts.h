@@ -14,7 +14,7 @@
 struct budget_peer {
 	struct str key;
 	struct budget_claim claim;
-	/* Defined if the target has changed since its last tick, so that `claim` may be outdated. */
+	/* Defined if an edit since the target's last tick may have outdated `claim`. */
 	struct value row;
 };
 

@@ -441,8 +441,8 @@ find_new_budget_conflict(struct arena *arena, const struct budget_member *before
 		if ((double)share->membership->terms.max < share->budget->highest_max &&
 		    share->membership->source == ROW_TERMS_CURRENT)
 			return arena_printf(arena,
-			    "the max of the budget %s must not depend on the target, but is %.15g for "
-			    "this one and %.15g for another",
+			    "the max of the budget %s must not depend on the target, but is "
+			    "%.15g for this one and %.15g for another",
 			    budget_text(arena, NULL, share->membership),
 			    budget_amount((double)share->membership->terms.max),
 			    budget_amount(share->budget->highest_max));

@@ -416,7 +416,7 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 		    STR_ARG(scope.space));
 }
 
-/* Returns `args` with the scope of the caller's role, by which budgets judge the target's floors. */
+/* Returns `args` with the scope of the caller's role, which the target's budgets consider. */
 static struct value
 with_author_level(const struct request *request, struct value args)
 {
@@ -509,7 +509,7 @@ override_size(const struct edit *edit)
 }
 
 /* An override must not wait behind dry runs, so the rare check of its harm runs on the event loop.
- * An operator waits only for the ceilings and budgets of the scopes that its role does not cover. */
+ * An operator waits only for the ceilings and budgets of the scopes outside its role. */
 void
 override_admit(struct bundle_service *service, struct request *request, struct value args)
 {

@@ -560,8 +560,8 @@ describe_budget_problems(const struct walk *walk, const struct budget_member *me
 		if ((double)share->membership->terms.max == budget->max &&
 		    has_budget_conflict(walk, share))
 			result->budget_conflict = arena_printf(arena,
-			    "The budget %s has a maximum of %.15g for this target, and of %.15g for "
-			    "another",
+			    "The budget %s has a maximum of %.15g for this target, and of "
+			    "%.15g for another",
 			    budget_text(arena, &result->rules, share->membership),
 			    budget_amount(budget->max), budget_amount(budget->highest_max));
 	}

@@ -137,8 +137,8 @@ check_budgets(const struct object_check *s)
 			.hold_s = HOLD_TICKS * s->tick_s,
 			.summary = arena_printf(s->arena, "%s overdraws a budget", s->name),
 			.cause = arena_printf(s->arena,
-			    "%s, so none of them can grow. A budget does not cut a min, a floor, an "
-			    "override, an initial size, the last replica or an observed target.",
+			    "%s, so none of them can grow. A budget does not cut a min, a "
+			    "floor, an override, an initial size, the last replica or an observed target.",
 			    overdraft),
 			.remedy = "Lower what keeps the target's size, or raise the budget." });
 	if (conflict != NULL)
@@ -150,10 +150,9 @@ check_budgets(const struct object_check *s)
 			.summary = arena_printf(s->arena, "A budget of %s has several maximums",
 			    s->name),
 			.cause = arena_printf(s->arena,
-			    "%s. The lowest one limits growth, and only the highest removes replicas.",
+			    "%s. The lowest one limits growth, and only the highest cuts.",
 			    conflict),
-			.remedy =
-			    "Give all members the same max, or give each maximum its own reason." });
+			.remedy = "Give all members the same max, or each max its own reason." });
 }
 
 /* A team decides about its own circuit, but the author of an outer `trip` must learn of it. */

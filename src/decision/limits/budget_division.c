@@ -360,21 +360,25 @@ has_overdraft(const struct budget_share *s)
 	return is_overdrawn(s->budget) && s->member->entitled > s->kept;
 }
 
-/* Marks the members with an overdraft. Without any, the floors together are too high. */
+/* Ranks the causes of an overdrawn budget: an overdraft, then a floor above the last replica, and
+ * then any floor. */
+static int
+blame(const struct budget_share *s)
+{
+	return has_overdraft(s) ? 3 : (int)MIN(floor_goal(s), 2U);
+}
+
 static void
 find_overdrafts(const struct budget *budget)
 {
-	bool has_any = false;
+	int highest = 1;
 
 	if (!is_overdrawn(budget))
 		return;
 	for (size_t i = 0; i < budget->shares.n; i++)
-		has_any |= has_overdraft(budget->shares.items[i]);
-	for (size_t i = 0; i < budget->shares.n; i++) {
-		struct budget_share *s = budget->shares.items[i];
-
-		s->overdraws = has_any ? has_overdraft(s) : floor_goal(s) != 0;
-	}
+		highest = MAX(highest, blame(budget->shares.items[i]));
+	for (size_t i = 0; i < budget->shares.n; i++)
+		budget->shares.items[i]->overdraws = blame(budget->shares.items[i]) == highest;
 }
 
 static void

@@ -24,9 +24,11 @@ has_failed(const struct target_ctx *d, const struct budget_membership *m)
 static bool
 may_define(const struct rule *rule, const struct budget_membership *m)
 {
-	return rule->kind == RULE_BUDGET && rule->origin.level == m->level &&
-	    str_eq_c(m->package, rule->origin.package) &&
-	    (rule->reason.len == 0 || str_eq(rule->reason, m->reason));
+	/* A rule without a constant reason computes it. */
+	bool may_have_reason = rule->reason.len == 0 || str_eq(rule->reason, m->reason);
+
+	return rule->kind == RULE_BUDGET && may_have_reason && rule->origin.level == m->level &&
+	    str_eq_c(m->package, rule->origin.package);
 }
 
 /* Returns true if a rule that can give the membership reads a metric that has a gap. */

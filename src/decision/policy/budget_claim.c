@@ -156,10 +156,9 @@ budget_text(struct arena *arena, const struct rule_results *rules,
 	const struct rule_match *match = rules == NULL ? NULL :
 							 budget_find_match(rules, membership);
 
-	if (match != NULL)
-		return rule_match_text(arena, match);
-	return arena_printf(arena, STR_FMT " (" STR_FMT ")", STR_ARG(membership->reason),
-	    STR_ARG(membership->package));
+	return arena_printf(arena, "\"" STR_FMT "\" (%s)", STR_ARG(membership->reason),
+	    match != NULL ? rule_origin_text(arena, &match->origin) :
+			    arena_strndup(arena, membership->package.p, membership->package.len));
 }
 
 static struct value

@@ -59,7 +59,7 @@ const struct budget_membership *budget_claim_find(const struct budget_claim *cla
 struct rule_match *budget_find_match(const struct rule_results *rules,
     const struct budget_membership *membership);
 
-/* Returns the budget's name in `arena`, such as "the GPUs (eu: gpus.rego:3)". Without a match in
+/* Returns the budget's name in `arena`, such as `"the GPUs" (eu: gpus.rego:3)`. Without a match in
  * `rules`, which may be NULL, it names the package instead of the line. */
 const char *budget_text(struct arena *arena, const struct rule_results *rules,
     const struct budget_membership *membership);

@@ -98,7 +98,8 @@ check_field(struct analysis *a, const struct ast_rule *rule, struct flow *flow,
 	enum dependence dependence = dependence_of(flow, field->val);
 	bool has_one_reason = dependence_of(flow, rule->head.ref->list.items[1]) == ON_NOTHING;
 	const struct finding varying_max = { &rule->loc,
-		"the `max` of a budget must be the same for all of its members, but depends on the target",
+		"the `max` of a budget must be the same for all of its members, "
+		"but depends on the target",
 		"for several budgets, let the reason depend on the target too, as in "
 		"`budget[sprintf(\"the cost of %s\", [input.namespace])]`" };
 
@@ -109,7 +110,8 @@ check_field(struct analysis *a, const struct ast_rule *rule, struct flow *flow,
 	else if (str_eq_c(name, "priority") && dependence == ON_SPEC)
 		analysis_warn(a,
 		    (struct finding){ &rule->loc,
-			"the author of a target can choose this priority, and so take the replicas of others",
+			"the author of a target can choose this priority, "
+			"and so take the replicas of others",
 			"take the priority from a document, by the target's namespace or name" });
 }
 

@@ -175,6 +175,15 @@ TEST(only_an_approved_floor_displaces_a_peer)
 	assert_false(x.m[1].overdraws);
 }
 
+TEST(member_at_its_last_replica_is_not_blamed_for_a_high_floor)
+{
+	struct model x = { { 12 }, { { 6, 7, 1, 0, { 1 } }, { 12, 12, 12, 0, { 1 } } }, 2 };
+
+	EXPECT_TICK(x, 1, 12);
+	assert_false(x.m[0].overdraws);
+	assert_true(x.m[1].overdraws);
+}
+
 TEST(overdraft_above_the_floor_is_cut_first)
 {
 	struct model x = { { 12 }, { { 8, 8, 1, 0, { 1 } }, { 10, 10, 1, 0, { 1 }, 0, 10 } }, 2 };
