@@ -138,7 +138,8 @@ check_budgets(const struct object_check *s)
 			.summary = arena_printf(s->arena, "%s overdraws a budget", s->name),
 			.cause = arena_printf(s->arena,
 			    "%s, so none of them can grow. A budget does not cut a min, a "
-			    "floor, an override, an initial size, the last replica or an observed target.",
+			    "floor, an override, an initial size, the last replica or an "
+			    "observed target.",
 			    overdraft),
 			.remedy = "Lower what keeps the target's size, or raise the budget." });
 	if (conflict != NULL)
