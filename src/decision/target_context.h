@@ -57,6 +57,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	int n_doubtful_levels;
 	struct budget_claim claim;
 	uint32_t stopping; /* As in the last valid pipeline_observed. */
+	struct scale_run_report last_run;
+	bool has_lost_observer; /* The size was observed, but not recently. */
 	struct target_goals goals;
 	struct target_need need;
 	struct scale_input in; /* The guards' input. */

@@ -1,4 +1,5 @@
 """Tests budgets that several teams share, with real controllers, an agent and its plugin."""
+import concurrent.futures
 import json
 
 import pytest
@@ -22,6 +23,7 @@ POOLS = {
     "moving": {"max": 12, "priorities": {"web": 1}},
     "guarded": {"max": 12},
     "shrinking": {"max": 20},
+    "raced": {"max": 12},
     "zero": {"max": 4},
 }
 
@@ -49,6 +51,14 @@ def start(site, name, pool, size, **spec):
     return workload
 
 
+def login(site, namespace):
+    """Returns the flags of an author of one namespace."""
+    scope = "--region", "eu", "--namespace", namespace
+    site.fleet.regent_json("auth", "role", "grant", namespace, "author", *scope)
+    server = f"127.0.0.1:{site.fleet.any().admin_port}"
+    return "--server", server, "-t", "60s", "--pki-dir", site.fleet.issue(f"operator/{namespace}")
+
+
 def test_replicas_move_to_the_higher_priority_within_the_budget(site):
     batch, web = start(site, "batch", "moving", 8), start(site, "web", "moving", 2)
     batch.wanted = 20
@@ -71,22 +81,20 @@ def test_replicas_move_to_the_higher_priority_within_the_budget(site):
 
 def test_team_takes_no_replicas_from_another_namespace(site):
     victim, own = start(site, "victim", "guarded", 7), start(site, "greedy", "guarded", 3)
-    scope = "--region", "eu", "--namespace", "greedy"
-    site.fleet.regent_json("auth", "role", "grant", "team", "author", *scope)
-    login = ["--server", f"127.0.0.1:{site.fleet.any().admin_port}", "-t", "60s"]
-    login += ["--pki-dir", site.fleet.issue("operator/team")]
+    team = login(site, "greedy")
     spec = own.show()["spec"]
 
     def put(key=own.key, **edits):
         stdin = json.dumps(spec | edits)
-        return run_regent("target", "put", key, "-", "--approve", "mine", *login, stdin=stdin)
+        return run_regent("target", "put", key, "-", "--approve", "mine", *team, stdin=stdin)
 
     for result in (
         put(min=6),
         put(paused={"replicas": 6}),
+        put(min=6, paused={"replicas": 2}),
         put(parameters={"weight": 2}),
         put("eu/greedy/group/second", min=3),
-        run_regent("target", "override", own.key, "--replicas", "6", *login),
+        run_regent("target", "override", own.key, "--replicas", "6", *team),
     ):
         assert result.code != OK and "other members leave" in result.err, result
         assert "victim" not in result.err
@@ -105,6 +113,17 @@ def test_team_takes_no_replicas_from_another_namespace(site):
     own.put("--approve", "agreed", min=7, max=20, labels={"pool": "guarded"})
     own.wait_decided(7)
     victim.wait_decided(5)
+
+
+def test_only_one_of_two_simultaneous_edits_gets_the_free_room(site):
+    commands = [
+        ("target", "override", start(site, name, "raced", 2).key, "--replicas", "10")
+        + login(site, name)
+        for name in ("first", "second")
+    ]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        results = list(pool.map(lambda command: run_regent(*command), commands))
+    assert [result.code for result in results].count(OK) == 1, results
 
 
 def test_dry_run_divides_a_smaller_budget(site):

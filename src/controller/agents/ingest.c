@@ -274,6 +274,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer, struct
 	log_duplicate_scrapes(server, &report);
 	windows_update_observed(server->windows, agent, msg.observed, time_ns, is_actuator, server);
 	msg.hooks = own_results(server, arena, agent, msg.hooks);
+	windows_set_scale_runs(server->windows, msg.hooks, time_ns);
 	actuation_status_update(server->registry, &msg, replica_revision(server->replica),
 	    clock_mono_ns());
 	msg.local_breakers = own_breakers(server, arena, report.agent, msg.local_breakers);

@@ -23,7 +23,7 @@ add_peer(void *data, struct value row, struct arena *scratch)
 		return;
 	peer.claim = budget_claim_read(scratch, &target);
 	/* Several edits within one tick must not all count on the same free room. */
-	if (target.changed.time >= target.tick)
+	if (target.changed.time >= target.tick || target.override.known)
 		peer.row = value_copy(scan->arena, row);
 	else if (peer.claim.n_memberships == 0)
 		return;
@@ -84,6 +84,23 @@ amount_taken(const struct budget_claim *claim, const struct budget_membership *m
 	    (double)membership->terms.weight;
 }
 
+static bool
+takes_room_in(const struct budget_edit *edit, const struct budget_membership *after)
+{
+	return amount_taken(&edit->after, after) >
+	    amount_taken(&edit->before, budget_claim_find(&edit->before, after));
+}
+
+bool
+budget_edit_takes_room(const struct budget_edit *edit)
+{
+	for (size_t i = 0; i < edit->after.n_memberships; i++)
+		if (edit->after.memberships[i].level == edit->level &&
+		    takes_room_in(edit, &edit->after.memberships[i]))
+			return true;
+	return false;
+}
+
 /* Returns the conflict of an edit by someone without the role for the budget of `share`. */
 static const char *
 find_overdraft(const struct budget_edit *edit, const struct budget_share *share,
@@ -106,7 +123,7 @@ find_overdraft(const struct budget_edit *edit, const struct budget_share *share,
 		if (other != share)
 			others += amount_taken(&other->member->claim, other->membership);
 	}
-	if (own <= amount_taken(&edit->before, before) || own + others <= budget->highest_max)
+	if (!takes_room_in(edit, after) || own + others <= budget->highest_max)
 		return NULL;
 	return arena_printf(arena,
 	    "the target would use %.15g of the budget %s, whose other members leave %.15g of %.15g",
@@ -132,9 +149,7 @@ find_harm(const struct budget_edit *edit, const struct budget_share *share,
 	const struct budget *budget = share->budget;
 	const char *name = budget_text(arena, edit->rules, share->membership);
 
-	if (budget->entitled > budget->highest_max &&
-	    amount_taken(&edit->after, share->membership) >
-		amount_taken(&edit->before, budget_claim_find(&edit->before, share->membership)))
+	if (budget->entitled > budget->highest_max && takes_room_in(edit, share->membership))
 		return arena_printf(arena,
 		    "the members of the budget %s would keep %.15g, above its maximum of %.15g",
 		    name, budget_amount(budget->entitled), budget_amount(budget->highest_max));

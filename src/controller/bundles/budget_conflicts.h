@@ -14,7 +14,7 @@
 struct budget_peer {
 	struct str key;
 	struct budget_claim claim;
-	/* Defined if an edit since the target's last tick may have outdated `claim`. */
+	/* Defined if `claim` may be outdated by an edit, or hides a floor behind an override. */
 	struct value row;
 };
 
@@ -39,6 +39,9 @@ MUST_CHECK enum err budget_peers_read(struct state_view *view, struct scope scop
 /* Returns `claim` as it is under an override to `replicas`, in `arena`. */
 struct budget_claim budget_claim_overridden(struct arena *arena, const struct budget_claim *claim,
     uint32_t replicas);
+
+/* Returns true if the target uses more of a budget after the edit. */
+bool budget_edit_takes_room(const struct budget_edit *edit);
 
 /* Returns one line about the conflict that the edit creates or worsens, in `arena`, or NULL. It
  * names another member only if the user has the role. */

@@ -213,6 +213,7 @@ static struct value
 evaluate_size(struct dry_run_ctx *ctx, struct tick *tick)
 {
 	const struct dry_run_options *options = ctx->options;
+	bool takes_room = false;
 
 	for (int level = LEVEL_GLOBAL; level >= (int)scope_level(options->scope); level--) {
 		const struct scope scope = scope_outer(options->scope, (enum scope_level)level);
@@ -224,7 +225,7 @@ evaluate_size(struct dry_run_ctx *ctx, struct tick *tick)
 		dry_run_policies_get(&ctx->policies, scope, NULL, versions);
 		tick->active = versions[BEFORE];
 		conflict = rule_conflict_find(options->size, scope_level(scope), tick,
-		    options->service->windows, &ctx->peers, ctx->arena);
+		    options->service->windows, &ctx->peers, &takes_room, ctx->arena);
 		if (conflict != NULL)
 			return OBJECT(ctx->arena, { "conflict_level", value_int(level) },
 			    { "findings",
@@ -233,7 +234,7 @@ evaluate_size(struct dry_run_ctx *ctx, struct tick *tick)
 					.verdict = row_enum_value(ROW_ENUM_verdict,
 					    ROW_VERDICT_FAILED))) });
 	}
-	return value_object_from(NULL, 0);
+	return OBJECT(ctx->arena, { "takes_room", value_bool(takes_room) });
 }
 
 /* The sandbox writes each version of its output as one line. The last complete line counts. */
@@ -670,6 +671,7 @@ read_output(const struct dry_run_ctx *ctx, struct value output, struct dry_run_r
 	ret->rules = done.rules.len == 0 ? VALUE_UNDEF : done.rules;
 	ret->settings = done.settings;
 	ret->may_pass_later = done.may_pass_later;
+	ret->takes_room = done.takes_room;
 	ret->breaks_limit = done.breaks_limit;
 	ret->breaks_outer_rule = done.breaks_outer_rule;
 	ret->conflict_level = (enum scope_level)done.conflict_level;

@@ -50,6 +50,7 @@ struct dry_run_result {
 	struct value rules;
 	bool breaks_limit; /* An error of a built-in function ends a limit (rule_errors.h). */
 	enum scope_level conflict_level; /* The outermost whose rule a size_change contradicts. */
+	bool takes_room; /* A size_change uses free room of a budget outside its author's role. */
 	/* The bundle's settings make a rule of an outer scope fail, which would end its limits. No
 	 * approval can allow that. */
 	bool breaks_outer_rule;

@@ -40,6 +40,7 @@ struct dry_run_object {
 	FIELD(breaks_limit, BOOL, OPTIONAL, "such an error ends a limit") \
 	FIELD(breaks_outer_rule, BOOL, OPTIONAL, "a rule of an outer scope starts to fail") \
 	FIELD(conflict_level, U64, OPTIONAL, "of the rule that a size contradicts") \
+	FIELD(takes_room, BOOL, OPTIONAL, "a size uses free room of an outer budget") \
 	FIELD(overruled, STR, OPTIONAL, "a note on the rules that outer ones overrule") \
 	FIELD(inner, STR, OPTIONAL, "a note on the effects under the rules of inner scopes") \
 	FIELD(settings, STR, OPTIONAL, "changed settings") \

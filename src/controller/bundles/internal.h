@@ -10,6 +10,7 @@ struct bundle_service {
 	struct windows *windows;
 	struct prometheus *prometheus;
 	struct net_pool *namespace_pool;
+	struct map room_queues; /* region -> the edit that has its turn to take room (specs.c) */
 };
 
 extern const struct rpc_command push_commands[], document_commands[];

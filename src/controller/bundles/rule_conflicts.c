@@ -278,77 +278,125 @@ evaluate_row(const struct conflict_check *check, struct value row)
 	return result;
 }
 
-/* Returns the target's row as the new spec would leave it. */
+/* Returns the target's row as the new spec would leave it, apart from its override. */
 static struct value
 edited_row(const struct conflict_check *check)
 {
 	const struct size_change *change = check->change;
 	struct arena *arena = check->arena;
-	struct value row = check->stored.known ? change->row : value_object_from(NULL, 0);
 	struct row_target_spec spec;
 
 	row_target_spec_read(change->spec, &spec);
-	/* The old spec's pause ends with it. */
-	if (check->stored.override.from_spec)
-		row = ROW_REWRITE(arena, row, target, .override = VALUE_NIL,
-		    .status = ROW_REWRITE(arena, check->stored.status, status,
-			.override_time = VALUE_NIL));
-	return ROW_REWRITE(arena, row, target, .key = value_string(change->key),
-	    .spec = change->spec,
+	return ROW_REWRITE(arena, check->stored.known ? change->row : value_object_from(NULL, 0),
+	    target, .key = value_string(change->key), .spec = change->spec,
 	    .desired = wire_u64(arena, state_desired_for_spec(&check->stored, &spec)),
 	    .author_level = value_int(change->author_level),
 	    .changed = ROW_WRITE(arena, change, .time = value_int(clock_wall_ns())));
 }
 
-/* Returns the size that the change fixes, or NO_SIZE. */
+/* Returns a row as it will be when its override or its pause has ended. */
+static struct value
+released_row(struct arena *arena, struct value row)
+{
+	struct row_target target;
+
+	row_target_read(row, &target);
+	return ROW_REWRITE(arena, row, target, .override = VALUE_NIL,
+	    .spec = value_object_without(arena, target.spec.raw, value_string_c("paused")),
+	    .desired = wire_u64(arena, MAX(target.desired, target.spec.min)),
+	    .status = target.status.tag != VALUE_OBJECT ?
+		VALUE_UNDEF :
+		ROW_REWRITE(arena, target.status, status, .override_time = VALUE_NIL));
+}
+
+/* Returns the size that an override or a pause fixes after the change, or NO_SIZE. */
 static uint64_t
 fixed_size(const struct conflict_check *check)
 {
+	const struct row_override *override = &check->stored.override;
 	struct row_target_spec spec;
 
 	row_target_spec_read(check->change->spec, &spec);
 	if (!spec.known)
 		return MIN(check->change->override, (uint64_t)SCALE_REPLICAS_MAX);
-	return scaling_spec_is_paused(&spec) ? state_desired_for_spec(&check->stored, &spec) :
-					       NO_SIZE;
+	if (scaling_spec_is_paused(&spec) || (override->known && !override->from_spec))
+		return state_desired_for_spec(&check->stored, &spec);
+	return NO_SIZE;
 }
 
+/* A peer under an override counts with its floor, to which it can return at any time. */
+static void
+update_peer(const struct conflict_check *check, struct budget_peer *peer)
+{
+	struct budget_claim released;
+
+	/* The policy has the layer of the target's namespace only for that namespace's budgets. */
+	if (!value_defined(peer->row) ||
+	    (check->level == LEVEL_NAMESPACE &&
+		!scope_eq(scope_parse(peer->key), scope_parse(check->change->key))))
+		return;
+	peer->claim = evaluate_row(check, peer->row).claim;
+	if (!value_defined(wire_get(peer->row, "override")))
+		return;
+	released = evaluate_row(check, released_row(check->arena, peer->row)).claim;
+	if (released.n_memberships != 0 && released.memberships[0].floor > peer->claim.size)
+		peer->claim = released;
+}
+
+/* Compares `edit->after` with the claim of the row `before`, unless the target is new. */
 static const char *
-find_budget_conflict(const struct conflict_check *check, struct budget_peers *peers)
+judge_edit(const struct conflict_check *check, struct budget_edit *edit, struct value before,
+    const struct budget_peers *peers, bool *takes_room)
+{
+	if (check->stored.known) {
+		edit->before = evaluate_row(check, before).claim;
+		if (edit->before.n_memberships == 0)
+			edit->before.size = (uint32_t)check->stored.desired;
+	}
+	*takes_room |= !edit->has_role && budget_edit_takes_room(edit);
+	return budget_conflict_find(edit, peers, check->arena);
+}
+
+/* A change must fit both now and when an override or a pause has ended. */
+static const char *
+find_budget_conflict(const struct conflict_check *check, struct budget_peers *peers,
+    bool *takes_room)
 {
 	const struct size_change *change = check->change;
+	const bool is_spec = value_defined(change->spec);
 	struct budget_edit edit = { .key = change->key,
 		.level = check->level,
 		.has_role = change->author_level >= check->level };
+	struct arena *arena = check->arena;
 	struct tick_result after;
+	const char *conflict;
 
 	if ((policy_rule_set(check->tick->active.policy)->kinds & RULE_BIT(RULE_BUDGET)) == 0)
 		return NULL;
-	after = evaluate_row(check, value_defined(change->spec) ? edited_row(check) : change->row);
+	after = evaluate_row(check, released_row(arena, is_spec ? edited_row(check) : change->row));
 	if (after.claim.n_memberships == 0)
 		return NULL;
+	for (size_t i = 0; i < peers->list.n; i++)
+		update_peer(check, &peers->list.items[i]);
 	edit.rules = &after.rules;
 	edit.after = fixed_size(check) == NO_SIZE ?
 	    after.claim :
-	    budget_claim_overridden(check->arena, &after.claim, (uint32_t)fixed_size(check));
-	if (check->stored.known) {
-		edit.before = evaluate_row(check, change->row).claim;
-		edit.before.size = edit.before.n_memberships != 0 ? edit.before.size :
-								    (uint32_t)check->stored.desired;
-	}
-	/* The policy has the layer of the target's namespace only for that namespace's budgets. */
-	for (struct budget_peer *peer = peers->list.items; peer < peers->list.items + peers->list.n;
-	     peer++)
-		if (value_defined(peer->row) &&
-		    (check->level != LEVEL_NAMESPACE ||
-			scope_eq(scope_parse(peer->key), scope_parse(change->key))))
-			peer->claim = evaluate_row(check, peer->row).claim;
-	return budget_conflict_find(&edit, peers, check->arena);
+	    budget_claim_overridden(arena, &after.claim, (uint32_t)fixed_size(check));
+	conflict = judge_edit(check, &edit, change->row, peers, takes_room);
+	if (conflict != NULL || !is_spec || fixed_size(check) == NO_SIZE)
+		return conflict;
+	/* Someone with the role may overdraw the budget, and is asked when the size changes. */
+	edit.after = after.claim;
+	return edit.has_role ?
+	    NULL :
+	    judge_edit(check, &edit,
+		check->stored.known ? released_row(arena, change->row) : VALUE_UNDEF, peers,
+		takes_room);
 }
 
 const char *
 rule_conflict_find(const struct size_change *change, enum scope_level level,
-    const struct tick *tick, struct windows *windows, struct budget_peers *peers,
+    const struct tick *tick, struct windows *windows, struct budget_peers *peers, bool *takes_room,
     struct arena *arena)
 {
 	struct conflict_check check = { change, level, tick, windows, .arena = arena };
@@ -358,5 +406,5 @@ rule_conflict_find(const struct size_change *change, enum scope_level level,
 	if (level != LEVEL_NAMESPACE)
 		conflict = value_defined(change->spec) ? find_spec_conflict(&check) :
 							 find_override_conflict(&check);
-	return conflict != NULL ? conflict : find_budget_conflict(&check, peers);
+	return conflict != NULL ? conflict : find_budget_conflict(&check, peers, takes_room);
 }

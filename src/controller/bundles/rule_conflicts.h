@@ -18,7 +18,8 @@ struct size_change {
 
 /* Returns one line about a conflict with the rules of `level` that the change creates or worsens,
  * in `arena`, or NULL. It evaluates the policy of `tick`, so call it in the sandbox. It
- * updates the claims of `peers` that may be outdated. */
+ * updates the claims of `peers` that may be outdated, and sets *takes_room if the change uses free
+ * room of a budget that its author has no role for. */
 const char *rule_conflict_find(const struct size_change *change, enum scope_level level,
-    const struct tick *tick, struct windows *windows, struct budget_peers *peers,
+    const struct tick *tick, struct windows *windows, struct budget_peers *peers, bool *takes_room,
     struct arena *arena);

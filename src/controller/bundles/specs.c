@@ -10,6 +10,7 @@
 
 #include "api/row/call_settings.h"
 #include "api/row/scaling_spec.h"
+#include "base/region_key.h"
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
@@ -35,6 +36,9 @@ struct edit {
 	struct dry_run_result conflict;
 	struct dry_run_options options;
 	struct dry_run_result result;
+	struct bundle_service *service;
+	bool has_turn; /* No other edit of the region can take room of a budget now. */
+	struct edit *next; /* that waits for its turn */
 };
 
 /* The size of a target */
@@ -377,6 +381,8 @@ dry_run_job(void *data)
 	    harm, edit->result.reason.len == 0 ? "" : "; ", STR_ARG(edit->result.reason)));
 }
 
+static void wait_for_turn(struct edit *edit);
+
 static void
 finish_edit(void *data)
 {
@@ -388,6 +394,8 @@ finish_edit(void *data)
 		dry_run_refuse(edit->request, &edit->result);
 	else if (edit->only_checks)
 		request_done(edit->request, value_object_from(NULL, 0), 0);
+	else if (edit->conflict.takes_room && !edit->has_turn)
+		wait_for_turn(edit);
 	else
 		request_propose(edit->request, edit->command, edit->args);
 }
@@ -403,6 +411,7 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 	    edit->command == STATE_OVERRIDE_TARGET ? "override" : "spec", STR_ARG(scope.region),
 	    STR_ARG(scope.space));
 
+	edit->service = service;
 	edit->options = (struct dry_run_options){ .service = service,
 		.scope = scope_parse(request->routing.key),
 		.spec = &edit->change,
@@ -414,6 +423,48 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 		request_fail(request, ERR_BUSY,
 		    "the validation queue of namespace " STR_FMT " is full: try again later",
 		    STR_ARG(scope.space));
+}
+
+/* Taking turns. Two edits at once would both count on the same free room of a budget. Each is
+ * therefore checked again, while no other one of its region is between its check and its commit. */
+
+static void end_turn(void *data);
+
+static void
+begin_turn(struct edit *edit)
+{
+	map_put(&edit->service->room_queues, region_key_region(edit->request->routing.key), edit);
+	edit->has_turn = true;
+	edit->request->data = edit;
+	edit->request->data_free = end_turn;
+	start_dry_run(edit->service, edit, check_rules);
+}
+
+/* Runs when the request has its response, or is about to be tried again. */
+static void
+end_turn(void *data)
+{
+	struct edit *edit = data;
+
+	map_delete(&edit->service->room_queues, region_key_region(edit->request->routing.key));
+	if (edit->next != NULL)
+		begin_turn(edit->next);
+}
+
+/* The limit on a client's requests bounds the queue. */
+static void
+wait_for_turn(struct edit *edit)
+{
+	struct edit *last = map_get(&edit->service->room_queues,
+	    region_key_region(edit->request->routing.key));
+
+	if (last == NULL) {
+		begin_turn(edit);
+		return;
+	}
+	while (last->next != NULL)
+		last = last->next;
+	last->next = edit;
 }
 
 /* Returns `args` with the scope of the caller's role, which the target's budgets consider. */
@@ -472,8 +523,7 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 
 /* Overrides */
 
-/* Returns the harm that an override would do to the budgets that the caller's role covers, or NULL.
- * Within `max`, it needs no approval, because the operator may be in a hurry. */
+/* Returns the harm that an override would do to the budgets that the caller's role covers, or NULL. */
 static const char *
 find_override_harm(const struct edit *edit, struct state_view *view, uint64_t replicas)
 {
@@ -488,8 +538,8 @@ find_override_harm(const struct edit *edit, struct state_view *view, uint64_t re
 	const char *harm = NULL;
 
 	change.before = budget_claim_read(arena, target);
-	if (change.before.n_memberships == 0 ||
-	    replicas <= MAX(target->spec.max, target->desired) || replicas > SCALE_REPLICAS_MAX)
+	if (change.before.n_memberships == 0 || replicas <= target->desired ||
+	    replicas > SCALE_REPLICAS_MAX)
 		return NULL;
 	change.after = budget_claim_overridden(arena, &change.before, (uint32_t)replicas);
 	if (budget_peers_read(view, scope_outer(scope_parse(target->key), MIN(role, LEVEL_REGION)),
@@ -537,6 +587,11 @@ override_admit(struct bundle_service *service, struct request *request, struct v
 	if (!is_approved)
 		harm = find_override_harm(edit, view, wire_u64_or(args, "replicas", 0));
 	state_view_close(view);
+	/* Within `max`, it needs no approval, because the operator may be in a hurry. */
+	if (harm != NULL && edit->size.override <= edit->target.spec.max) {
+		request_add_note(request, "%s", harm);
+		harm = NULL;
+	}
 	if (harm != NULL)
 		dry_run_refuse(request, &(struct dry_run_result){ .reason = str_from_c(harm) });
 	else if (checks_ceilings)

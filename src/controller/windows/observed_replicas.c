@@ -103,6 +103,24 @@ observed_replicas_update(struct map *map, struct str agent, struct value list, i
 	}
 }
 
+void
+observed_replicas_set_runs(struct map *map, struct value hooks, int64_t wall_ns)
+{
+	for (uint32_t i = 0; hooks.tag == VALUE_ARRAY && i < hooks.len; i++) {
+		struct observed_replicas *observed;
+		struct wire_hook hook;
+
+		wire_hook_read(hooks.items[i], &hook);
+		observed = hook.result.len == 0 ? NULL : get_or_add(map, hook.key);
+		if (observed != NULL)
+			observed->last_run = (struct scale_run_report){ .at_ns = wall_ns,
+				.desired = (uint32_t)MIN(hook.desired,
+				    (uint64_t)SCALE_REPLICAS_MAX),
+				.has_failed = !str_eq_c(hook.result, "ok"),
+				.failing_s = hook.failing_s };
+	}
+}
+
 /* Returns the target `key` if `agent` currently reports its replicas, or NULL. */
 static struct observed_replicas *
 find_reported_by(const struct map *map, struct str agent, struct value key, int64_t wall_ns)
@@ -163,7 +181,7 @@ observed_replicas_expire(struct map *map, int64_t wall_ns)
 	for (size_t i = 0; (e = map_next(map, &i)) != NULL;) {
 		struct observed_replicas *observed = e->data;
 
-		if (observed->at_ns >= old_ns)
+		if (MAX(observed->at_ns, observed->last_run.at_ns) >= old_ns)
 			continue;
 		IGNORE_RESULT(map_delete(map, e->key));
 		buf_fini(&observed->samples);
@@ -180,6 +198,8 @@ observed_replicas_get(const struct map *map, struct str key)
 
 	if (observed == NULL)
 		return (struct pipeline_observed){ .known = false };
+	if (observed->at_ns == 0)
+		return (struct pipeline_observed){ .last_run = observed->last_run };
 	replicas = (uint32_t)MIN(observed->replicas, UINT32_MAX);
 	return (struct pipeline_observed){ .known = true,
 		.replicas = replicas,
@@ -188,6 +208,7 @@ observed_replicas_get(const struct map *map, struct str key)
 		.ready_known = observed->ready != UINT64_MAX,
 		.ready = (uint32_t)MIN(observed->ready, replicas),
 		.stopping = observed->stopping,
+		.last_run = observed->last_run,
 		.takeover = observed->takeover,
 		.platform = observed->platform,
 		.correction = observed->correction,

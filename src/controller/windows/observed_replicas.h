@@ -17,6 +17,7 @@ struct observed_replicas {
 	uint64_t requested, ready; /* UINT64_MAX if not reported */
 	uint64_t takeover; /* these are as in struct pipeline_observed */
 	uint32_t stopping;
+	struct scale_run_report last_run;
 	struct platform_bounds platform;
 	struct drift_correction correction;
 	bool yielded, delegated, rolling, busy;
@@ -38,6 +39,10 @@ typedef bool observed_is_actuator_fn(void *arg, struct str key, struct str agent
  * `is_actuator` returns false; a positive result is cached for 10 seconds. */
 void observed_replicas_update(struct map *map, struct str agent, struct value list, int64_t wall_ns,
     observed_is_actuator_fn *is_actuator, void *arg);
+
+/* Records the results of scale runs from a report. The caller has checked that they are from the
+ * actuators of their targets. */
+void observed_replicas_set_runs(struct map *map, struct value hooks, int64_t wall_ns);
 
 /* Records the `samples` of an agent's report, for the targets whose replicas that agent
  * currently reports. Ignores those of a target beyond SAMPLES_BYTES_MAX. */

@@ -113,6 +113,12 @@ windows_update_observed(struct windows *windows, struct str agent, struct value 
 }
 
 void
+windows_set_scale_runs(struct windows *windows, struct value hooks, int64_t wall_ns)
+{
+	observed_replicas_set_runs(&windows->observed, hooks, wall_ns);
+}
+
+void
 windows_set_samples(struct windows *windows, struct str agent, struct value samples,
     int64_t wall_ns)
 {

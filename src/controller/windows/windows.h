@@ -52,6 +52,9 @@ struct window_store *windows_store(const struct windows *windows);
 void windows_update_observed(struct windows *windows, struct str agent, struct value list,
     int64_t wall_ns, observed_is_actuator_fn *is_actuator, void *arg);
 
+/* Calls observed_replicas_set_runs() on the windows' map. Needs the mutex. */
+void windows_set_scale_runs(struct windows *windows, struct value hooks, int64_t wall_ns);
+
 /* Calls observed_replicas_set_samples() on the windows' map. Needs the mutex. */
 void windows_set_samples(struct windows *windows, struct str agent, struct value samples,
     int64_t wall_ns);

@@ -214,6 +214,10 @@ run_series(struct series *all, uint32_t n, const struct policy *outer,
 		if (e == OK && is_list && all[k].kind != ROW_TARGET)
 			e = err_set(all->diag, ERR_INVAL,
 			    "target[%u]: a list can only have targets", k);
+		for (uint32_t j = 0; e == OK && j < k; j++)
+			if (str_eq(all[j].target.key, all[k].target.key))
+				e = err_set(all->diag, ERR_INVAL,
+				    "target[%u]: its key is that of target[%u]", k, j);
 	}
 	for (uint32_t i = 0; e == OK && i < steps.len; i++)
 		e = is_list ? run_shared_tick(all, n, call, i, &results[i]) :

@@ -107,11 +107,12 @@ has_stored_reason(const struct rule_match *match, struct value frozen)
 /* Returns the gap in the rule's documents, or NULL. The rule that has opened the breaker continues
  * with a stale document, so that one failed poll does not let calls into a maintenance. */
 static const char *
-find_document_gap(const struct breaker_rules *rules, const struct rule_match *match)
+find_document_gap(const struct breaker_rules *rules, const struct rule_match *match,
+    struct value input)
 {
 	const struct rule_set *set = get_rule_set(rules);
 	enum document_state state = rule_documents_state(&set->rules.items[match->rule].documents,
-	    set->layers[match->origin.level]);
+	    set->layers[match->origin.level], input);
 
 	if (state == DOCUMENT_MISSING)
 		return "a missing document";
@@ -163,7 +164,7 @@ evaluate_trip(const struct breaker_rules *rules, struct value input)
 	add_failures(rules->object->arena, &results, &rules->results);
 	for (size_t i = 0; i < results.matches.n; i++) {
 		struct rule_match *match = &results.matches.items[i];
-		const char *gap = find_document_gap(rules, match);
+		const char *gap = find_document_gap(rules, match, input);
 
 		match->lacks_document = gap != NULL;
 		if (gap != NULL)

@@ -171,11 +171,15 @@ floor_goal(const struct budget_share *s)
 	return MIN(s->membership->floor, s->member->entitled);
 }
 
-/* Returns the replicas that the member has without any growth that the budget could refuse. */
+/* Returns the replicas that the member has, or gets through its floor. Those that its actuator fails
+ * to start are left out, so they keep only the room that nobody else wants. */
 static uint32_t
 existing_goal(const struct budget_share *s)
 {
-	return MIN(MAX(s->member->claim.size, s->membership->floor), s->member->entitled);
+	const struct budget_claim *claim = &s->member->claim;
+
+	return MIN(MAX(claim->size - MIN(claim->unapplied, claim->size), s->membership->floor),
+	    s->member->entitled);
 }
 
 static uint32_t
@@ -207,6 +211,12 @@ static uint32_t
 kept_goal(const struct budget_share *s)
 {
 	return MAX(s->kept, floor_goal(s));
+}
+
+static uint32_t
+allowed_floor_goal(const struct budget_share *s)
+{
+	return MIN(s->membership->floor, s->member->allowed);
 }
 
 static uint32_t
@@ -295,10 +305,9 @@ top_up(struct budget_member *m, uint32_t goal)
 		const struct budget_share *s = &m->shares[i];
 		double room = floor((s->budget->max - s->budget->entitled) / weight(s));
 
-		if (room < more) {
-			more = room;
+		if (room < more && m->entitled >= s->membership->floor)
 			m->limiting = i;
-		}
+		more = MIN(more, room);
 	}
 	if (more <= 0)
 		return;
@@ -325,7 +334,14 @@ use_leftovers(const struct budget_division *division, bool allows_growth)
 
 /* Allowances */
 
-/* Lowers the growth of each member to its share of the room that is free in one budget. */
+static bool
+is_overdrawn(const struct budget *budget)
+{
+	return budget->entitled > budget->highest_max;
+}
+
+/* Lowers the growth of each member to its share of the room that is free in one budget. Even a
+ * floor waits for the replicas that it displaces, unless there will never be room for it. */
 static void
 grant(const struct budget *budget)
 {
@@ -335,9 +351,12 @@ grant(const struct budget *budget)
 		struct budget_share *s = budget->shares.items[i];
 		const struct budget_claim *claim = &s->member->claim;
 
-		s->replicas = MIN(existing_goal(s), s->member->allowed);
+		s->replicas = MIN(claim->size, s->member->allowed);
+		if (is_overdrawn(budget))
+			s->replicas = MAX(s->replicas, allowed_floor_goal(s));
 		spare -= (claim->held + s->replicas - MIN(s->replicas, claim->size)) * weight(s);
 	}
+	spare = fill_by_priority(budget, allowed_floor_goal, NULL, spare);
 	IGNORE_RESULT(fill_by_priority(budget, allowed_goal, NULL, spare));
 	for (size_t i = 0; i < budget->shares.n; i++) {
 		struct budget_share *s = budget->shares.items[i];
@@ -346,12 +365,6 @@ grant(const struct budget *budget)
 			s->member->limiting = position(s);
 		s->member->allowed = s->replicas;
 	}
-}
-
-static bool
-is_overdrawn(const struct budget *budget)
-{
-	return budget->entitled > budget->highest_max;
 }
 
 static bool

@@ -9,9 +9,9 @@
  * The division is a pure function of the claims (policy/budget_claim.h), whatever their order.
  *
  * Invariants:
- * 1. Beyond its floor, a member grows only into room that is free in all of its budgets. A replica
- *    is free once it is neither requested nor observed, so the maximum holds even if another
- *    member's scale-in is dropped or slow.
+ * 1. A member grows only into room that is free in all of its budgets, unless its floor overdraws
+ *    one. A replica is free once it is neither requested nor observed, so the maximum holds even if
+ *    another member's scale-in is dropped or slow.
  * 2. No budget reduces a member below its floor in that budget.
  * 3. A member loses granted replicas only to the demand of a higher priority, to an approved
  *    floor, or to a lower maximum. An overdraft and stopping replicas only delay growth.
@@ -46,7 +46,7 @@ struct budget { /* Amounts are in BUDGET_UNIT. */
 struct budget_member {
 	struct str key;
 	struct budget_claim claim;
-	bool must_wait; /* It may not grow beyond its floor in this division. */
+	bool must_wait; /* Only its floor may grow in this division. */
 	/* budget_division_run() sets the remaining fields. */
 	struct budget_share *shares; /* Parallel to the claim's memberships. */
 	uint32_t entitled; /* Its size once all replicas have moved. */

@@ -5,6 +5,17 @@
 #include "decision/evidence/evidence.h"
 #include "decision/limits/limits.h"
 
+enum {
+	/* An agent repeats a failure every 10 s, so an older report is from a lost node. */
+	RUN_REPORT_S_MAX = 45,
+	/* A shorter failure may be a restart of the platform's API, which is no reason to give up
+	 * any replicas. */
+	LASTING_FAILURE_S = 20,
+	/* After a lasting failure, a member preempts nobody for this long. A platform that refuses
+	 * only growth would otherwise cost another member its replicas at every second tick. */
+	PREEMPTION_PAUSE_S = 180,
+};
+
 /* Memberships */
 
 static bool
@@ -102,6 +113,46 @@ add_memberships(struct target_ctx *d, const struct budget_claim *previous, enum 
 
 /* Sizes */
 
+static bool
+is_scaling_failing(const struct target_ctx *d)
+{
+	return d->last_run.has_failed &&
+	    d->last_run.at_ns >= d->in.tick_ns - RUN_REPORT_S_MAX * NS_PER_S;
+}
+
+/* Returns true if replicas that Regent has removed may still run, although none is observed. They
+ * stop counting when the actuator has removed them, or when its node is lost. */
+static bool
+may_have_unobserved_replicas(const struct target_ctx *d)
+{
+	const struct scale_input *in = &d->in;
+	bool is_applied = d->last_run.at_ns != 0 && d->last_run.desired == in->desired;
+	bool is_recent = in->tick_ns - d->memory->scaled_ns < d->settings.observed_s * NS_PER_S;
+
+	if (in->observed_known)
+		return false;
+	/* A controller that has only just started has not heard from the actuator yet. */
+	if (!in->evidence.warm || is_scaling_failing(d))
+		return true;
+	return d->object.target->spec.actuator.known && is_recent && !is_applied;
+}
+
+/* Notes an actuator that keeps failing, and the replicas that it has not started. */
+static void
+read_failure(struct target_ctx *d, const struct budget_claim *previous)
+{
+	const struct scale_input *in = &d->in;
+	struct budget_claim *claim = &d->claim;
+
+	if (previous->failed_ns > in->tick_ns - PREEMPTION_PAUSE_S * NS_PER_S)
+		claim->failed_ns = previous->failed_ns;
+	if (!is_scaling_failing(d) || d->last_run.failing_s < LASTING_FAILURE_S)
+		return;
+	claim->failed_ns = in->tick_ns;
+	if (in->observed_known)
+		claim->unapplied = claim->size - MIN(claim->size, in->existing);
+}
+
 static void
 read_sizes(struct target_ctx *d, const struct budget_claim *previous)
 {
@@ -115,9 +166,7 @@ read_sizes(struct target_ctx *d, const struct budget_claim *previous)
 	claim->size = in->observe ? requested : in->desired;
 	claim->held = clamp_replicas((uint64_t)MAX(claim->size, MAX(in->existing, requested)) +
 	    d->stopping);
-	/* Replicas that no agent observes any more are lost with their node. A controller that has
-	 * only just started cannot tell that yet. */
-	if (!in->observed_known && !in->evidence.warm) {
+	if (may_have_unobserved_replicas(d)) {
 		claim->size = in->observe ? previous->size : claim->size;
 		claim->held = MAX(claim->held, previous->held);
 	}
@@ -129,7 +178,7 @@ read_sizes(struct target_ctx *d, const struct budget_claim *previous)
 							claim->size;
 }
 
-/* Returns true if the latest spec or override is from someone with the role for `level`. */
+/* Returns true if the latest spec is from someone with the role for `level`. */
 static bool
 has_role(const struct target_ctx *d, enum scope_level level)
 {
@@ -176,14 +225,20 @@ protected_size(const struct target_ctx *d)
 	return d->claim.initial;
 }
 
-/* Returns the size that the spec or the override states. */
+/* Returns the size that someone with the role for `level` has stated, in an override or a spec. A
+ * pause states no size, so it approves none. */
 static uint32_t
-stated_size(const struct target_ctx *d)
+stated_size(const struct target_ctx *d, enum scope_level level)
 {
+	const struct row_override *override = &d->object.target->override;
 	uint64_t replicas = d->object.target->spec.replicas;
+	bool is_approved = override->from_spec ? has_role(d, level) :
+						 override->author_level >= (uint64_t)level;
 
-	if (d->in.override != NULL)
+	if (d->in.override != NULL && override->kind == ROW_OVERRIDE_SET && is_approved)
 		return SCALE_REPLICAS_MAX;
+	if (!has_role(d, level))
+		return 0;
 	return MAX(d->min,
 	    replicas == UINT64_MAX ? 0 : MIN(clamp_replicas(replicas), d->claim.initial));
 }
@@ -212,8 +267,8 @@ set_floor(const struct target_ctx *d, struct budget_membership *m)
 		m->approved = m->floor;
 	else if (in->observe)
 		m->approved = 0;
-	else if (has_role(d, m->level))
-		m->approved = MAX(m->approved, stated_size(d));
+	else
+		m->approved = MAX(m->approved, stated_size(d, m->level));
 }
 
 /* The limit */
@@ -237,18 +292,23 @@ set_limit(struct target_ctx *d)
 	const struct row_allowance *allowance = &d->object.tick->allowance;
 	const struct budget_claim *claim = &d->claim;
 	const struct budget_membership *limiting = NULL;
-	uint32_t replicas = SCALE_REPLICAS_MAX;
+	uint32_t replicas = SCALE_REPLICAS_MAX, kept = claim->size;
 
-	for (size_t i = 0; i < claim->n_memberships; i++)
-		if (own_ceiling(d, &claim->memberships[i]) < replicas) {
-			limiting = &claim->memberships[i];
-			replicas = own_ceiling(d, limiting);
+	for (size_t i = 0; i < claim->n_memberships; i++) {
+		const struct budget_membership *m = &claim->memberships[i];
+
+		kept = MIN(kept, m->floor);
+		if (own_ceiling(d, m) < replicas) {
+			limiting = m;
+			replicas = own_ceiling(d, m);
 		}
+	}
 	d->claim.wanted = replicas;
 	if (allowance->known && allowance->replicas < replicas &&
 	    allowance->budget < claim->n_memberships) {
 		limiting = &claim->memberships[allowance->budget];
-		replicas = MIN(MAX((uint32_t)allowance->replicas, limiting->floor), replicas);
+		/* The allowance may be that of the last tick, and a floor may have risen since. */
+		replicas = MIN(MAX(MAX((uint32_t)allowance->replicas, kept), d->in.min), replicas);
 	}
 	if (limiting == NULL)
 		return;
@@ -280,6 +340,7 @@ target_set_budget_limit(struct target_ctx *d)
 	for (int level = LEVEL_GLOBAL; level >= LEVEL_NAMESPACE; level--)
 		add_memberships(d, &previous, (enum scope_level)level);
 	read_sizes(d, &previous);
+	read_failure(d, &previous);
 	for (size_t i = 0; i < d->claim.n_memberships; i++) {
 		limit_granted(d, &previous, &d->claim.memberships[i]);
 		set_floor(d, &d->claim.memberships[i]);
@@ -300,7 +361,9 @@ may_preempt(const struct target_ctx *d, const struct scale_decision *decision)
 	for (size_t i = 0; i < d->claim.n_memberships; i++)
 		if (d->claim.memberships[i].source != ROW_TERMS_CURRENT)
 			return false;
-	if (d->in.observe || d->in.override != NULL || decision->stuck)
+	if (d->in.observe || d->in.override != NULL)
+		return false;
+	if (decision->stuck || d->has_lost_observer || d->claim.failed_ns != 0)
 		return false;
 	if (raise->rule != NULL && raise->rule->match != NULL)
 		return target_rule_gap(d, raise->rule->match) == NULL;

@@ -273,7 +273,7 @@ limits_collect(const struct guard_ctx *g, struct scale_limits *limits)
 	    in->min_reason != NULL ? in->min_reason : "the minimum");
 	add_ceiling(limits, SCALE_LIMIT_BOUNDS, in->max,
 	    in->max_reason != NULL ? in->max_reason : "the maximum");
-	/* This limit is already at least the floors that its budget respects. */
+	/* This limit already considers the floors that its budget respects. */
 	if (in->budget.reason != NULL)
 		add(limits,
 		    (struct scale_limit){ SCALE_LIMIT_BUDGET, { 0, in->budget.replicas },

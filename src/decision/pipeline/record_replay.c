@@ -75,16 +75,41 @@ graph_value(struct arena *arena, const struct graph_input *graph)
 	    { "usual_rate", value_number_from_double(arena, graph->usual_rate) });
 }
 
+/* Only the claim of a budget's member depends on it. */
+static struct value
+last_run_value(struct arena *arena, const struct scale_run_report *run,
+    const struct tick_result *result)
+{
+	if (run->at_ns == 0 || result->claim.n_memberships == 0)
+		return VALUE_UNDEF;
+	return OBJECT(arena, { "time", value_int(run->at_ns) },
+	    { "desired", value_int(run->desired) }, { "failed", value_bool(run->has_failed) },
+	    { "failing_s", value_int(run->failing_s) });
+}
+
+static struct scale_run_report
+decode_last_run(struct value run)
+{
+	return (struct scale_run_report){ (int64_t)MIN(wire_u64_or(run, "time", 0),
+					      (uint64_t)INT64_MAX),
+		clamp_replicas(wire_u64_or(run, "desired", 0)), wire_bool_or(run, "failed", false),
+		(int64_t)MIN(wire_u64_or(run, "failing_s", 0), (uint64_t)INT64_MAX) };
+}
+
 static struct value
 encode_recording(const struct tick *tick, const struct object *object,
-    const struct pipeline_observed *observed, struct value signals, struct value input)
+    const struct pipeline_observed *observed, struct value signals,
+    const struct tick_result *result)
 {
+	const struct value input = result->input;
 	bool target = object->target != NULL;
 	bool has_cpu = target && observed->cpu.at_ns != 0;
 
 	return ROW_WRITE(object->arena, recorded_inputs, .program = value_string_c(REGENT_VERSION),
 	    .period = value_int(tick->period_ns),
 	    .observed = target ? observed_value(object->arena, observed) : VALUE_UNDEF,
+	    .last_run = target ? last_run_value(object->arena, &observed->last_run, result) :
+				 VALUE_UNDEF,
 	    .woken = target && observed->woken ? value_bool(true) : VALUE_UNDEF,
 	    .event = tick->is_event ? value_bool(true) : VALUE_UNDEF,
 	    .queried = target ? object_query_results(object) : VALUE_UNDEF,
@@ -136,7 +161,7 @@ pipeline_record(const struct tick *tick, struct window_store *windows, enum row_
 				     object_init_circuit(&object, tick, &circuit, arena);
 	if (!valid)
 		return VALUE_UNDEF;
-	recording = encode_recording(tick, &object, observed, recording, result.input);
+	recording = encode_recording(tick, &object, observed, recording, &result);
 	object_fini(&object);
 	return fits_limit(recording) ? recording : VALUE_UNDEF;
 }
@@ -393,6 +418,7 @@ pipeline_replay(const struct policy *policy, struct value from, struct arena *ar
 	windows = window_store_from_recording(arena, recording.signals);
 	tick = restore_tick(policy, &decision, &recording, windows, arena);
 	observed = decode_observed(recording.observed);
+	observed.last_run = decode_last_run(recording.last_run);
 	observed.woken = recording.woken;
 	observed.graph = decode_graph(recording.graph);
 	wire_cpu_load_read(recording.cpu_load, &observed.cpu.load);

@@ -61,6 +61,8 @@ budget_claim_value(struct arena *arena, const struct budget_claim *claim)
 	    .demand = unless_equal(claim->demand, claim->wanted),
 	    .granted = unless_equal(claim->granted, claim->size),
 	    .initial = unless_equal(claim->initial, 0),
+	    .unapplied = unless_equal(claim->unapplied, 0),
+	    .failed = unless_equal(claim->failed_ns, 0),
 	    .observed = claim->is_observed ? value_bool(true) : VALUE_UNDEF);
 }
 
@@ -83,6 +85,8 @@ budget_claim_parse(struct arena *arena, struct value stored)
 	claim.demand = replicas_or(row.demand, claim.wanted);
 	claim.granted = replicas_or(row.granted, claim.size);
 	claim.initial = clamp_replicas(row.initial);
+	claim.unapplied = clamp_replicas(row.unapplied);
+	claim.failed_ns = row.failed;
 	claim.is_observed = row.observed;
 	return claim;
 }

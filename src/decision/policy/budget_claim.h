@@ -35,6 +35,8 @@ struct budget_claim { /* In replicas. All zeros is a target that was not evaluat
 	 * overdraft, such as the replicas that another autoscaler has added. */
 	uint32_t granted;
 	uint32_t initial; /* The size with which a new target began, while that is an overdraft. */
+	uint32_t unapplied; /* The part of `size` that the actuator fails to start. */
+	int64_t failed_ns; /* When the actuator was last seen to keep failing, if recently; or 0. */
 	bool is_observed; /* Regent does not set the size. */
 };
 

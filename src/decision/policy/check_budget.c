@@ -28,6 +28,7 @@ static const struct {
 struct flow {
 	struct arena *arena;
 	struct map variables; /* name -> enum dependence */
+	const struct ast_body *body;
 	enum dependence found; /* in the terms visited so far */
 	VEC(struct str) unbound; /* the variables that those terms introduce */
 };
@@ -41,13 +42,44 @@ dependence_of_field(struct str name)
 	return ON_TARGET;
 }
 
+/* Returns true if `term` is the same constant path into the input as `ref`. */
+static bool
+is_same_field(const struct ast_term *term, const struct ast_term *ref)
+{
+	if (term->kind != TERM_REF || term->list.n != ref->list.n ||
+	    !ast_is_var(term->list.items[0], "input"))
+		return false;
+	for (size_t i = 1; i < ref->list.n; i++) {
+		struct str name = policy_ref_part(&ref->list, i);
+
+		if (name.len == 0 || !str_eq(name, policy_ref_part(&term->list, i)))
+			return false;
+	}
+	return true;
+}
+
+/* Returns true if the body has a condition such as `input.labels.db == "main"` for `ref`. */
+static bool
+is_pinned(const struct ast_body *body, const struct ast_term *ref)
+{
+	for (size_t i = 0; i < body->n; i++) {
+		const struct ast_expr *expr = body->exprs[i];
+
+		if (policy_is_unification(expr) && expr->call.items[2]->kind == TERM_SCALAR &&
+		    is_same_field(expr->call.items[1], ref))
+			return true;
+	}
+	return false;
+}
+
 static bool
 visit_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct flow *flow = visitor->ctx;
 	const enum dependence *known;
 
-	if (term->kind == TERM_REF && ast_is_var(term->list.items[0], "input"))
+	if (term->kind == TERM_REF && ast_is_var(term->list.items[0], "input") &&
+	    !is_pinned(flow->body, term))
 		flow->found = MAX(flow->found,
 		    dependence_of_field(policy_ref_part(&term->list, 1)));
 	if (term->kind != TERM_VAR || ast_is_var(term, "input") || ast_is_var(term, "data"))
@@ -60,25 +92,47 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	return false;
 }
 
+/* Gives the new variables among `terms` the dependence of the other terms. */
+static void
+follow_terms(struct flow *flow, struct ast_term **terms, size_t n)
+{
+	flow->found = ON_NOTHING;
+	flow->unbound.n = 0;
+	ast_walk_list(&(struct ast_visitor){ .term = visit_term, .ctx = flow },
+	    &(struct ast_list){ terms, n });
+	for (size_t i = 0; i < flow->unbound.n; i++)
+		map_put(&flow->variables, flow->unbound.items[i],
+		    arena_memdup(flow->arena, &flow->found, sizeof(flow->found)));
+}
+
+/* Returns true for an expression such as `[a, b] := [1, input.c]`. */
+static bool
+is_pairwise(const struct ast_expr *expr)
+{
+	return policy_is_unification(expr) && expr->call.items[1]->kind == TERM_ARRAY &&
+	    expr->call.items[2]->kind == TERM_ARRAY &&
+	    expr->call.items[1]->list.n == expr->call.items[2]->list.n;
+}
+
 /* The compiler has ordered the body, so a variable gets its value where it first occurs. */
 static void
-follow_body(struct flow *flow, const struct ast_body *body)
+follow_body(struct flow *flow)
 {
-	struct ast_visitor visitor = { .term = visit_term, .ctx = flow };
+	for (size_t i = 0; i < flow->body->n; i++) {
+		struct ast_expr *expr = flow->body->exprs[i];
 
-	for (size_t i = 0; i < body->n; i++) {
-		struct ast_expr *expr = body->exprs[i];
+		if (is_pairwise(expr)) {
+			const struct ast_list *left = &expr->call.items[1]->list;
+			const struct ast_list *right = &expr->call.items[2]->list;
 
-		flow->found = ON_NOTHING;
-		flow->unbound.n = 0;
-		if (expr->kind == EXPR_CALL) /* The name of the function is no variable. */
-			ast_walk_list(&visitor,
-			    &(struct ast_list){ expr->call.items + 1, expr->call.n - 1 });
-		else
-			ast_walk_expr(&visitor, expr);
-		for (size_t k = 0; k < flow->unbound.n; k++)
-			map_put(&flow->variables, flow->unbound.items[k],
-			    arena_memdup(flow->arena, &flow->found, sizeof(flow->found)));
+			for (size_t k = 0; k < left->n; k++)
+				follow_terms(flow,
+				    (struct ast_term *[]){ left->items[k], right->items[k] }, 2);
+		} else if (expr->kind == EXPR_CALL) { /* The name of the function is no variable. */
+			follow_terms(flow, expr->call.items + 1, expr->call.n - 1);
+		} else if (expr->kind == EXPR_TERM) {
+			follow_terms(flow, &expr->term, 1);
+		}
 	}
 }
 
@@ -140,23 +194,39 @@ literal_fields(struct arena *arena, const struct ast_term *term)
 static const struct ast_term *
 assigned_term(const struct ast_body *body, const struct ast_term *term)
 {
-	for (size_t i = 0; term->kind == TERM_VAR && i < body->n; i++) {
-		const struct ast_expr *expr = body->exprs[i];
-
-		if (expr->kind == EXPR_CALL && expr->call.n == 3 &&
-		    str_eq_c(policy_ref_part(&expr->call.items[0]->list, 0), "eq") &&
-		    expr->call.items[1]->kind == TERM_VAR &&
-		    str_eq(expr->call.items[1]->var, term->var))
-			return expr->call.items[2];
-	}
+	for (size_t i = 0; i < body->n; i++)
+		if (policy_is_assignment_to(body->exprs[i], term))
+			return body->exprs[i]->call.items[2];
 	return term;
+}
+
+/* Warns of an earlier package with the same reason, which looks like the same budget. */
+static void
+check_namesakes(struct analysis *a, const struct definition *d)
+{
+	struct str reason = policy_ref_part(&d->ast->head.ref->list, 1);
+
+	for (size_t i = 0; reason.len != 0 && a->definitions.items[i] != d && analysis_step(a);
+	     i++) {
+		const struct definition *other = a->definitions.items[i];
+
+		if (other->name == d->name || !str_eq(other->name->word, d->name->word) ||
+		    !str_eq(policy_ref_part(&other->ast->head.ref->list, 1), reason))
+			continue;
+		analysis_warn(a,
+		    (struct finding){ &d->ast->loc,
+			arena_printf(a->arena, "this is not the same budget as that at %s:%u",
+			    other->ast->loc.file, other->ast->loc.row),
+			"move both rules into one package, or give them different reasons" });
+		return;
+	}
 }
 
 void
 check_budget(struct analysis *a, const struct definition *d)
 {
 	const struct ast_rule *rule = d->ast;
-	struct flow flow = { .arena = a->arena };
+	struct flow flow = { .arena = a->arena, .body = &rule->body };
 	const struct ast_term *object;
 	struct budget_terms terms;
 	struct diag cause = { 0 };
@@ -165,6 +235,7 @@ check_budget(struct analysis *a, const struct definition *d)
 
 	if (rule->head.ref->list.n != 2 || rule->head.value == NULL)
 		return;
+	check_namesakes(a, d);
 	object = assigned_term(&rule->body, rule->head.value);
 	fields = literal_fields(a->arena, object);
 	if (!value_defined(fields))
@@ -176,7 +247,7 @@ check_budget(struct analysis *a, const struct definition *d)
 			"a budget has the numbers `max`, and optionally `weight` and `priority`" });
 		return;
 	}
-	follow_body(&flow, &rule->body);
+	follow_body(&flow);
 	for (size_t i = 0; i < object->object.n; i++)
 		check_field(a, rule, &flow, &object->object.pairs[i]);
 	map_fini(&flow.variables);

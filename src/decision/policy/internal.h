@@ -60,6 +60,10 @@ void rule_metrics_add(struct arena *arena, struct rule_metrics *to,
     const struct rule_metrics *from);
 /* Returns the key of `expr` if it is object.get(`var`, key, ...), and otherwise NULL. */
 struct ast_term *policy_object_get_key(const struct ast_expr *expr, const struct ast_term *var);
+/* Returns true if `expr` is `a = b`, which the compiler also makes of `:=` and most `==`. */
+bool policy_is_unification(const struct ast_expr *expr);
+/* Returns true if `expr` is `term = b`, and `term` is a variable. */
+bool policy_is_assignment_to(const struct ast_expr *expr, const struct ast_term *term);
 
 /* The documents of a rule (rule_documents.c) */
 
@@ -68,9 +72,9 @@ enum document_state { DOCUMENTS_CURRENT, DOCUMENT_STALE, DOCUMENT_MISSING }; /* 
 /* Adds the documents that a rule of `rego` may read to `documents`, in `arena`. */
 void rule_documents_add(struct arena *arena, struct rule_documents *documents,
     const struct rego_policy *rego, size_t rego_index);
-/* Returns the worst state among the documents, as the rules of `layer` see them. */
+/* Returns the worst state among the documents, as the rules of `layer` see them for `input`. */
 enum document_state rule_documents_state(const struct rule_documents *documents,
-    const struct policy_layer *layer);
+    const struct policy_layer *layer, struct value input);
 
 /* Layers (layer.c) */
 

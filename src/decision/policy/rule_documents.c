@@ -2,7 +2,7 @@
  *
  *   data.external.status.pay.ok              status/pay/ok
  *   object.get(data.external, "limits", {})  limits
- *   data.external.status[input.service]      status
+ *   data.external.status[input.service]      status, and then the circuit's service
  *
  * A circuit uses the result to keep a missing or stale document from opening it. */
 #include "decision/policy/internal.h"
@@ -13,6 +13,7 @@ enum { PATHS_MAX = 256 }; /* A rule with more paths counts as reading all docume
 struct scan {
 	struct arena *arena;
 	struct rule_documents *documents;
+	const struct ast_body *body; /* The one that is being visited. */
 };
 
 /* Finding the paths */
@@ -38,6 +39,28 @@ extend_path(struct buf *path, struct ast_term *const *terms, size_t n)
 	return true;
 }
 
+/* Returns the reference into the input that the compiler has moved from `ref` to an expression of
+ * its own, for the first name in `ref` that is not constant. Returns NULL if there is none. */
+static const struct ast_term *
+find_input_name(const struct ast_body *body, const struct ast_term *ref)
+{
+	size_t n = 2;
+
+	while (n < ref->list.n && ref->list.items[n]->kind == TERM_SCALAR)
+		n++;
+	for (size_t i = 0; body != NULL && n < ref->list.n && i < body->n; i++) {
+		const struct ast_expr *expr = body->exprs[i];
+		const struct ast_term *source;
+
+		if (!policy_is_assignment_to(expr, ref->list.items[n]))
+			continue;
+		source = expr->call.items[2];
+		if (source->kind == TERM_REF && ast_is_var(source->list.items[0], "input"))
+			return source;
+	}
+	return NULL;
+}
+
 /* Adds the path of `ref`, followed by `key` unless that is NULL. */
 static void
 add_path(struct scan *scan, const struct ast_term *ref, struct ast_term *key)
@@ -50,7 +73,9 @@ add_path(struct scan *scan, const struct ast_term *ref, struct ast_term *key)
 	    extend_path(&path, ref->list.items + 2, ref->list.n - 2) && key != NULL)
 		extend_path(&path, key->kind == TERM_ARRAY ? key->list.items : &key,
 		    key->kind == TERM_ARRAY ? key->list.n : 1);
-	avec_push(scan->arena, &scan->documents->paths, buf_move(scan->arena, &path));
+	avec_push(scan->arena, &scan->documents->paths,
+	    ((struct document_path){ buf_move(scan->arena, &path),
+		scan->documents->paths.n < PATHS_MAX ? find_input_name(scan->body, ref) : NULL }));
 }
 
 static bool
@@ -77,11 +102,14 @@ find_object_get(const struct ast_body *body, size_t i)
 static bool
 visit_body(struct ast_visitor *visitor, struct ast_body *body)
 {
+	struct scan *scan = visitor->ctx;
+
 	for (size_t i = 0; i < body->n; i++) {
 		struct ast_term *key = find_object_get(body, i);
 
+		scan->body = body;
 		if (key != NULL)
-			add_path(visitor->ctx, body->exprs[i]->call.items[2], key);
+			add_path(scan, body->exprs[i]->call.items[2], key);
 		else
 			ast_walk_expr(visitor, body->exprs[i]);
 	}
@@ -132,18 +160,35 @@ state_in_data(struct str path, struct value data)
 	return value_defined(found) ? DOCUMENTS_CURRENT : DOCUMENT_MISSING;
 }
 
+/* Writes a path, with the name that it takes from `input`. */
+static void
+write_path(const struct document_path *path, struct value input, struct buf *text)
+{
+	struct value name = path->next == NULL ? VALUE_UNDEF : input;
+
+	for (size_t i = 1; path->next != NULL && i < path->next->list.n; i++)
+		name = value_get(name, value_string(policy_ref_part(&path->next->list, i)));
+	buf_add_str(text, path->constant);
+	if (name.tag == VALUE_STRING)
+		buf_printf(text, "%s" STR_FMT, text->len == 0 ? "" : "/", STR_ARG(value_str(name)));
+}
+
 enum document_state
-rule_documents_state(const struct rule_documents *documents, const struct policy_layer *layer)
+rule_documents_state(const struct rule_documents *documents, const struct policy_layer *layer,
+    struct value input)
 {
 	enum document_state worst = DOCUMENTS_CURRENT;
 
 	for (size_t i = 0; i < documents->paths.n; i++) {
-		struct str path = documents->paths.items[i];
-		enum document_state state = layer->name[0] == '\0' ?
-		    state_in_data(path, layer->data) :
-		    state_in_list(path, layer->document_list);
+		struct buf path = { 0 };
+		enum document_state state;
 
+		write_path(&documents->paths.items[i], input, &path);
+		state = layer->name[0] == '\0' ?
+		    state_in_data(buf_str(&path), layer->data) :
+		    state_in_list(buf_str(&path), layer->document_list);
 		worst = MAX(worst, state);
+		buf_fini(&path);
 	}
 	return worst;
 }

@@ -132,6 +132,20 @@ policy_object_get_key(const struct ast_expr *expr, const struct ast_term *var)
 									   NULL;
 }
 
+bool
+policy_is_unification(const struct ast_expr *expr)
+{
+	return expr->kind == EXPR_CALL && !expr->negated && expr->call.n == 3 &&
+	    str_eq_c(policy_ref_part(&expr->call.items[0]->list, 0), "eq");
+}
+
+bool
+policy_is_assignment_to(const struct ast_expr *expr, const struct ast_term *term)
+{
+	return term->kind == TERM_VAR && policy_is_unification(expr) &&
+	    expr->call.items[1]->kind == TERM_VAR && str_eq(expr->call.items[1]->var, term->var);
+}
+
 /* The compiler turns object.get(input.a, "b", 0) into `x = input.a; object.get(x, "b", 0)`. If the
  * two expressions have that form, this adds the path a.b and returns true. */
 static bool

@@ -100,9 +100,15 @@ struct rule_metrics {
 /* Returns true if RULE_NEED_METRIC is among the names. */
 bool rule_metrics_has_need(const struct rule_metrics *metrics);
 
-/* The parts of data.external that a definition may read, such as "status/pay/ok". */
+struct document_path {
+	struct str constant; /* Such as "status/pay/ok". */
+	/* The reference into the input that gives the next name, such as input.service, or NULL. */
+	const struct ast_term *next;
+};
+
+/* The parts of data.external that a definition may read. */
 struct rule_documents {
-	VEC(struct str) paths;
+	VEC(struct document_path) paths;
 };
 
 struct rule { /* One definition. */

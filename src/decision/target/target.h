@@ -26,6 +26,13 @@ struct cpu_load_report {
 	int64_t at_ns; /* When the actuator reported it; 0 = never. */
 };
 
+struct scale_run_report { /* The actuator's latest attempt to scale the target. */
+	int64_t at_ns; /* When the actuator reported it; 0 = never. */
+	uint32_t desired;
+	bool has_failed;
+	int64_t failing_s; /* For how long the attempts have failed. */
+};
+
 struct pipeline_observed { /* The actuator's latest report. */
 	bool known;
 	uint32_t replicas; /* Those that exist, ready or not. */
@@ -63,6 +70,7 @@ struct pipeline_observed { /* The actuator's latest report. */
 	struct own_size *own_size; /* It affects only the result's sample; may be NULL. */
 	/* Replicas that are being stopped, still run, and are not in `replicas`; 0 if unknown. */
 	uint32_t stopping;
+	struct scale_run_report last_run; /* It can be known although the size is not. */
 };
 
 /* The result of one bundle version for a target, in a shadow evaluation. */

@@ -39,6 +39,8 @@ target_read_observation(struct target_ctx *d, const struct pipeline_observed *ob
 	in->observed_since_ns = observed->since_ns;
 	in->observed_known = observed->known && observed->replicas <= SCALE_REPLICAS_MAX &&
 	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
+	d->last_run = observed->last_run;
+	d->has_lost_observer = observed->known && !in->observed_known;
 	row_status_read(d->object.status, &d->before);
 	d->takeover = in->observed_known ? observed->takeover : d->before.takeover;
 	d->yielded = in->observed_known ? observed->yielded : d->before.yielded;

@@ -518,12 +518,12 @@ apply_override_target(struct apply *a, const struct state_command *c, struct val
 		    (unsigned long long)replicas, (unsigned long long)spec->min);
 	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note), override,
 	    .replicas = wire_u64(a->arena, replicas),
+	    .author_level = set ? author_level(args.author_level) : VALUE_UNDEF,
 	    .unbounded = unbounded ? value_bool(true) : VALUE_UNDEF,
 	    .kind = row_enum_value(ROW_ENUM_override_kind,
 		set ? ROW_OVERRIDE_SET : ROW_OVERRIDE_PAUSE));
 	e = object_put(a, &o, ROW_TARGET,
 	    ROW_REWRITE(a->arena, o.row, target, .override = hold,
-		.author_level = author_level(args.author_level),
 		.desired = wire_u64(a->arena, replicas), .changed = changed_by(a)));
 	if (e == OK)
 		e = override_result(a, o.text, ret);

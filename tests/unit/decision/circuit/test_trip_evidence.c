@@ -230,6 +230,7 @@ TEST(missing_document_opens_nothing)
 {
 	static const char *const conditions[] = {
 		"not data.external.status.pay.ok",
+		"not data.external.status[input.labels.short].ok",
 		"not is_ok\nis_ok if data.external.status.pay.ok",
 		"is_ok == false\ndefault is_ok := false\nis_ok if data.external.status.pay.ok",
 		"count([1 | data.external.status.pay.ok]) == 0",
@@ -239,7 +240,7 @@ TEST(missing_document_opens_nothing)
 	struct cluster c;
 
 	for (size_t i = 0; i < ARRAY_LEN(conditions); i++) {
-		begin(&c, "{}");
+		begin(&c, "{\"labels\": {\"short\": \"pay\"}}");
 		push(&c, "eu", arena_printf(c.w.arena, "trip contains \"a\" if %s", conditions[i]));
 		put(&c, "status/other", "{}", false);
 		assert_string_equal(run_calls(&c, 100, 5), "");

@@ -16,6 +16,7 @@ struct member {
 	bool has_no_demand;
 	const char *scope;
 	double own_max; /* in place of that of the first budget, unless 0 */
+	uint32_t unapplied;
 	bool overdraws; /* a result */
 };
 
@@ -36,7 +37,8 @@ claim_of(struct arena *arena, const struct model *model, const struct member *m)
 		.held = m->size + m->stopping,
 		.wanted = m->wanted,
 		.demand = m->has_no_demand ? 0 : m->wanted,
-		.granted = m->size - m->overdraft };
+		.granted = m->size - m->overdraft,
+		.unapplied = m->unapplied };
 
 	for (size_t b = 0; b < BUDGETS; b++) {
 		double max = b == 0 && m->own_max != 0 ? m->own_max : model->max[b];
@@ -182,6 +184,31 @@ TEST(member_at_its_last_replica_is_not_blamed_for_a_high_floor)
 	EXPECT_TICK(x, 1, 12);
 	assert_false(x.m[0].overdraws);
 	assert_true(x.m[1].overdraws);
+}
+
+TEST(floor_waits_for_the_replicas_that_it_displaces)
+{
+	struct model x = { { 10 }, { { 7, 7, 1, 0, { 1 } }, { 3, 6, 6, 0, { 1 }, 0, 0, true } },
+		2 };
+	struct model overdrawn = x;
+
+	EXPECT_TICK(x, 4, 3);
+	EXPECT_TICK(x, 4, 6);
+	overdrawn.m[0].floor = 7;
+	EXPECT_TICK(overdrawn, 7, 6);
+}
+
+TEST(replicas_that_cannot_be_started_go_to_a_member_that_can_use_them)
+{
+	struct model x = { { 12 }, { { 1, 1, 1, 0, { 1 } }, { 11, 11, 1, 1, { 1 } } }, 2 };
+
+	x.m[1].has_no_demand = true;
+	x.m[1].unapplied = 8;
+	EXPECT_TICK(x, 1, 11);
+	x.m[0].wanted = 9;
+	EXPECT_TICK(x, 1, 3);
+	x.m[1].unapplied = 0;
+	EXPECT_TICK(x, 9, 3);
 }
 
 TEST(overdraft_above_the_floor_is_cut_first)

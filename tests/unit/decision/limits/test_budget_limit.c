@@ -90,6 +90,19 @@ TEST(floor_depends_on_its_source)
 		{ DB, ROW("\"min\": 0", ""), 1, 0 },
 		{ DB, ROW(MIN_2 ", \"mode\": \"observe\"", ", \"author_level\": 2"), 6, 0 },
 		{ DB, ROW(MIN_2, ", \"override\": {\"kind\": \"set\", \"replicas\": 6}"), 6, 0 },
+		{ DB,
+		    ROW(MIN_2,
+			", \"override\": {\"kind\": \"set\", \"replicas\": 6, \"author_level\": 1}"),
+		    6, 6 },
+		/* An operator's pause approves nothing, and a team's override is not the spec. */
+		{ DB,
+		    ROW(MIN_2,
+			", \"override\": {\"kind\": \"pause\", \"replicas\": 6, \"author_level\": 1}"),
+		    6, 0 },
+		{ DB,
+		    ROW(MIN_2,
+			", \"author_level\": 1, \"override\": {\"kind\": \"set\", \"replicas\": 6}"),
+		    6, 2 },
 		{ DB OTHER(TEAM, "at_least[\"x\"] := 5"), ROW(MIN_2, ""), 2, 0 },
 		{ DB OTHER(TEAM, "no_scale_in contains \"x\""), ROW(MIN_2, ""), 2, 0 },
 		{ DB OTHER(TEAM, "at_least[\"x\"] := input.labels"), ROW(MIN_2, ""), 2, 0 },
@@ -133,6 +146,73 @@ TEST(extra_replicas_count_until_nobody_observes_them)
 	w.observed.known = false;
 	run(&w, -1);
 	assert_int_equal(w.result.claim.held, 6);
+	fixture_fini(&w);
+}
+
+TEST(floor_in_a_budget_of_the_team_does_not_raise_an_outer_allowance)
+{
+	struct fixture w;
+
+	begin(&w, DB OTHER(TEAM, "at_least[\"x\"] := 9\nbudget[\"own\"] := {\"max\": 1}"),
+	    ROW(MIN_2, ""));
+	allow(&w, 4);
+	w.tick.allowance.budget = 1;
+	fixture_target(&w);
+	assert_int_equal(w.result.desired, 4);
+	fixture_fini(&w);
+}
+
+static void
+report_run(struct fixture *w, uint32_t desired, int64_t failing_s)
+{
+	w->observed.last_run = (struct scale_run_report){ w->tick.tick_ns, desired, failing_s != 0,
+		failing_s };
+}
+
+TEST(unobserved_replicas_count_until_their_scale_in_has_succeeded_or_their_node_is_lost)
+{
+	for (int is_lost = 0; is_lost < 2; is_lost++) {
+		struct fixture w;
+
+		begin(&w, DB, ROW(MIN_2 ", \"actuator\": {\"agent\": \"a\"}", ""));
+		w.observed.known = false;
+		allow(&w, 2);
+		for (int k = 0; k < 10; k++) {
+			run(&w, -1);
+			assert_int_equal(w.result.claim.held, 6);
+			if (k != 0)
+				report_run(&w, 2, 10 * k);
+		}
+		if (!is_lost)
+			report_run(&w, 2, 0);
+		for (int k = 0; k < (is_lost ? 6 : 1); k++)
+			run(&w, -1);
+		assert_int_equal(w.result.claim.held, 2);
+		fixture_fini(&w);
+	}
+}
+
+TEST(member_that_cannot_scale_preempts_nobody)
+{
+	struct fixture w;
+
+	begin(&w, DB, ROW(MIN_2, ""));
+	report_run(&w, 8, 5);
+	run(&w, -1);
+	assert_int_equal(w.result.claim.demand, 8);
+	report_run(&w, 8, 30);
+	run(&w, -1);
+	assert_int_equal(w.result.claim.demand, 0);
+	assert_int_equal(w.result.claim.unapplied, 2);
+	w.observed.replicas = 8;
+	for (int k = 1; k <= 18; k++) {
+		report_run(&w, 8, 0);
+		run(&w, -1);
+		assert_int_equal(w.result.claim.demand, k < 18 ? 0 : 8);
+	}
+	w.observed.at_ns = w.tick.tick_ns - 60 * NS_PER_S;
+	fixture_target(&w);
+	assert_int_equal(w.result.claim.demand, 0);
 	fixture_fini(&w);
 }
 

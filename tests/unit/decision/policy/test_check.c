@@ -164,6 +164,8 @@ static const char *const valid[] = {
 	RULES "at_most[\"x\"] := data.limits.off if data.limits.off > 0",
 	RULES "exempt contains \"x\" if input.request.metadata.role == \"admin\"",
 	RULES "needs[\"x\"] := data.regent.scaling.desired_replicas + 1",
+	RULES "budget[\"x\"] := {\"max\": m, \"weight\": w} if [m, w] := [data.n, input.spec.min]",
+	RULES "budget[\"x\"] := {\"max\": data.n[input.labels.db]} if input.labels.db == \"a\"",
 	RULES "needs[why] := n if some why, n in input.spec.parameters",
 	TRIP_IF "true\f" CIRCUIT "strategy := \"adaptive\"",
 	SCALING "default desired_replicas := null\ndesired_replicas := 3 if input.spec.slo\ncap := 1",
