@@ -226,7 +226,7 @@ sweep(struct budget_ledger *ledger, uint64_t tick)
 			remove_entry(ledger, item->data);
 }
 
-/* The claim of a surge rests on two seconds of metrics, so it must not preempt anybody later. */
+/* The claim of a surge rests on two seconds of metrics, so it must not preempt a member later. */
 static void
 store_claim(struct budget_ledger *ledger, const struct fresh_claim *fresh, uint64_t tick)
 {

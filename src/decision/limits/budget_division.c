@@ -172,7 +172,7 @@ floor_goal(const struct budget_share *s)
 }
 
 /* Returns the replicas that the member has, or gets through its floor. Those that its actuator fails
- * to start are left out, so they keep only the room that nobody else wants. */
+ * to start are left out, so they keep only the room that no other member wants. */
 static uint32_t
 existing_goal(const struct budget_share *s)
 {
@@ -228,7 +228,7 @@ allowed_goal(const struct budget_share *s)
 /* Entitlements */
 
 /* Decides which of the existing replicas stay. An overdraft is not counted here, so it displaces
- * nobody, unless it is the demand of a higher priority. */
+ * no other member, unless it is the demand of a higher priority. */
 static void
 keep_existing(const struct budget *budget)
 {

@@ -11,7 +11,7 @@ enum {
 	/* A shorter failure may be a restart of the platform's API, which is no reason to give up
 	 * any replicas. */
 	LASTING_FAILURE_S = 20,
-	/* After a lasting failure, a member preempts nobody for this long. A platform that refuses
+	/* After a lasting failure, a member does not preempt for this long. A platform that refuses
 	 * only growth would otherwise cost another member its replicas at every second tick. */
 	PREEMPTION_PAUSE_S = 180,
 };
@@ -129,12 +129,12 @@ may_have_unobserved_replicas(const struct target_ctx *d)
 	bool is_applied = d->last_run.at_ns != 0 && d->last_run.desired == in->desired;
 	bool is_recent = in->tick_ns - d->memory->scaled_ns < d->settings.observed_s * NS_PER_S;
 
-	if (in->observed_known)
+	if (in->observed_known || !d->object.target->spec.actuator.known)
 		return false;
-	/* A controller that has only just started has not heard from the actuator yet. */
-	if (!in->evidence.warm || is_scaling_failing(d))
+	/* A controller that has only just started may not have heard from the actuator yet. */
+	if (is_scaling_failing(d) || (!in->evidence.warm && d->last_run.at_ns == 0))
 		return true;
-	return d->object.target->spec.actuator.known && is_recent && !is_applied;
+	return is_recent && !is_applied;
 }
 
 /* Notes an actuator that keeps failing, and the replicas that it has not started. */
@@ -172,10 +172,10 @@ read_sizes(struct target_ctx *d, const struct budget_claim *previous)
 	}
 	claim->initial = is_new || previous->is_observed ? claim->size :
 							   MIN(previous->initial, claim->size);
-	/* A new budget finds the target running, which is not the target's doing. */
-	claim->granted = previous->n_memberships != 0 ? previous->granted :
-	    is_new				      ? 0 :
-							claim->size;
+	if (previous->n_memberships != 0)
+		claim->granted = previous->granted;
+	else if (!is_new) /* The budget is new, and finds the target running. */
+		claim->granted = claim->size;
 }
 
 /* Returns true if the latest spec is from someone with the role for `level`. */
