@@ -27,8 +27,8 @@ void bundle_reactivate(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
 
 /* Proposes STATE_OVERRIDE_TARGET, and responds. An override above `max` that takes replicas from
- * other members of a budget needs an approval, and one above a ceiling or budget of an outer scope needs
- * a role for that scope. `args` must live as long as the request. */
+ * other members of a budget needs an approval, and one above a ceiling or budget of an outer
+ * scope needs a role for that scope. `args` must live as long as the request. */
 void override_admit(struct bundle_service *service, struct request *request, struct value args);
 
 /* Proposes STATE_PUT_TARGET or STATE_PUT_CIRCUIT if the valid `spec` in `args` is a rollback,

@@ -523,7 +523,7 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 
 /* Overrides */
 
-/* Returns the harm that an override would do to the budgets that the caller's role covers, or NULL. */
+/* Returns the harm of an override to the budgets that the caller's role covers, or NULL. */
 static const char *
 find_override_harm(const struct edit *edit, struct state_view *view, uint64_t replicas)
 {

@@ -171,8 +171,8 @@ floor_goal(const struct budget_share *s)
 	return MIN(s->membership->floor, s->member->entitled);
 }
 
-/* Returns the replicas that the member has, or gets through its floor. Those that its actuator fails
- * to start are left out, so they keep only the room that no other member wants. */
+/* Returns the replicas that the member has, or gets through its floor. Those that its actuator
+ * fails to start are left out, so they keep only the room that no other member wants. */
 static uint32_t
 existing_goal(const struct budget_share *s)
 {
