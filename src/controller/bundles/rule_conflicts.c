@@ -364,6 +364,7 @@ find_budget_conflict(const struct conflict_check *check, struct budget_peers *pe
 {
 	const struct size_change *change = check->change;
 	const bool is_spec = value_defined(change->spec);
+	const uint64_t fixed = fixed_size(check);
 	struct budget_edit edit = { .key = change->key,
 		.level = check->level,
 		.has_role = change->author_level >= check->level };
@@ -379,19 +380,19 @@ find_budget_conflict(const struct conflict_check *check, struct budget_peers *pe
 	for (size_t i = 0; i < peers->list.n; i++)
 		update_peer(check, &peers->list.items[i]);
 	edit.rules = &after.rules;
-	edit.after = fixed_size(check) == NO_SIZE ?
-	    after.claim :
-	    budget_claim_overridden(arena, &after.claim, (uint32_t)fixed_size(check));
+	edit.after = after.claim;
+	if (fixed != NO_SIZE)
+		edit.after = budget_claim_overridden(arena, &after.claim, (uint32_t)fixed);
 	conflict = judge_edit(check, &edit, change->row, peers, takes_room);
-	if (conflict != NULL || !is_spec || fixed_size(check) == NO_SIZE)
+	if (conflict != NULL || !is_spec || fixed == NO_SIZE)
 		return conflict;
 	/* Someone with the role may overdraw the budget, and is asked when the size changes. */
+	if (edit.has_role)
+		return NULL;
 	edit.after = after.claim;
-	return edit.has_role ?
-	    NULL :
-	    judge_edit(check, &edit,
-		check->stored.known ? released_row(arena, change->row) : VALUE_UNDEF, peers,
-		takes_room);
+	return judge_edit(check, &edit,
+	    check->stored.known ? released_row(arena, change->row) : VALUE_UNDEF, peers,
+	    takes_room);
 }
 
 const char *

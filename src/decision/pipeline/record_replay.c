@@ -90,10 +90,10 @@ last_run_value(struct arena *arena, const struct scale_run_report *run,
 static struct scale_run_report
 decode_last_run(struct value run)
 {
-	return (struct scale_run_report){ (int64_t)MIN(wire_u64_or(run, "time", 0),
-					      (uint64_t)INT64_MAX),
-		clamp_replicas(wire_u64_or(run, "desired", 0)), wire_bool_or(run, "failed", false),
-		(int64_t)MIN(wire_u64_or(run, "failing_s", 0), (uint64_t)INT64_MAX) };
+	return (struct scale_run_report){ .at_ns = MAX(wire_i64_or(run, "time", 0), 0),
+		.desired = clamp_replicas(wire_u64_or(run, "desired", 0)),
+		.has_failed = wire_bool_or(run, "failed", false),
+		.failing_s = MAX(wire_i64_or(run, "failing_s", 0), 0) };
 }
 
 static struct value

@@ -148,8 +148,7 @@ check_var(struct checker *c, struct position at, struct str name)
 			continue;
 		args = expr->call.items;
 		op = &args[0]->list;
-		if (expr->call.n == 3 && str_eq_c(policy_ref_part(op, 0), "eq") &&
-		    is_var(args[1], name)) {
+		if (policy_is_unification(expr) && is_var(args[1], name)) {
 			check_term(c, at, args[2]);
 			return;
 		}
