@@ -47,6 +47,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/rejected_demand.c \
 	src/agent/config/config.c \
 	src/agent/config/config.h \
+	src/agent/config/ingress_proxies.c \
+	src/agent/config/ingress_proxies.h \
 	src/agent/config/plugins.c \
 	src/agent/config/plugins.h \
 	src/agent/config/pools.c \
@@ -144,7 +146,15 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/plugin/plugin.h \
 	src/agent/plugin/process.c \
 	src/agent/plugin/process.h \
+	src/agent/polled_metrics/backend_flow.c \
+	src/agent/polled_metrics/backend_flow.h \
+	src/agent/polled_metrics/backend_totals.c \
+	src/agent/polled_metrics/backend_totals.h \
 	src/agent/polled_metrics/cpu_load.c \
+	src/agent/polled_metrics/ingress_scraper.c \
+	src/agent/polled_metrics/ingress_scraper.h \
+	src/agent/polled_metrics/ingress_target.c \
+	src/agent/polled_metrics/ingress_target.h \
 	src/agent/polled_metrics/internal.h \
 	src/agent/polled_metrics/metrics_api.c \
 	src/agent/polled_metrics/plugin_counters.c \

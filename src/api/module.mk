@@ -65,6 +65,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/proposed_decision.def \
 	src/api/row/polled_source.def \
 	src/api/row/decode.c \
+	src/api/row/backend_name.c \
+	src/api/row/backend_name.h \
 	src/api/row/dialect.c \
 	src/api/row/dialect.h \
 	src/api/row/dialects.def \

@@ -208,8 +208,8 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	notifications runbooks \
 	oidc opa opa-server operations overrides policies layers ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
-guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
-	queue-workers retries uninstall
+guide_topics += kubernetes-ingress kubernetes-metrics kubernetes-migration model-servers \
+	process-pools proxies queue-workers retries uninstall
 guide_topics += aws docker nomad datadog plugins cookbook company-networks budgets
 reference_topics = api circuit client-protocol commands configuration custom-resources \
 	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \

@@ -1,10 +1,12 @@
 /* Fuzzes the readers for target keys, workloads, Scale objects, autoscalers, quantities,
- * selectors and pod metrics. */
+ * selectors, pod metrics and the statistics of ingress proxies. */
 #include <stdlib.h>
 
 #include "agent/kubernetes/objects.h"
+#include "agent/polled_metrics/backend_flow.h"
 #include "agent/polled_metrics/pod_sample.h"
 #include "agent/polled_metrics/series_totals.h"
+#include "api/row/backend_name.h"
 #include "kubernetes/resources/quantity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -27,6 +29,42 @@ read_scrapes(struct str text)
 	series_totals_fini(&totals[0]);
 	series_totals_fini(&totals[1]);
 	arena_free(arena);
+}
+
+static bool
+fits_template(void *dialect, struct str text)
+{
+	struct backend_name name;
+
+	return backend_name_parse(((const struct ingress_dialect *)dialect)->backend_names, text,
+	    &name);
+}
+
+/* The halves of the text are two scrapes of a proxy, whose back ends all go to one flow. */
+static void
+read_proxy(struct arena *arena, struct str text, const struct ingress_dialect *dialect)
+{
+	struct backend_flow flow = { 0 };
+	struct metric_sums sums = { 0 };
+	struct hist latency = { 0 };
+	int64_t now_ns = 0;
+
+	for (size_t i = 0; text.len != 0 && i < 2; i++) {
+		struct map backends = { 0 };
+		struct map_entry *entry;
+
+		backend_totals_parse(arena, str_from(text.p + i * (text.len / 2), text.len / 2),
+		    dialect->engine, fits_template, (void *)dialect, &backends);
+		for (size_t k = 0; (entry = map_next(&backends, &k)) != NULL;) {
+			backend_flow_update(&flow, dialect->engine, entry->data, 500,
+			    now_ns += NS_PER_S);
+			backend_flow_play(&flow, &sums, &latency);
+		}
+		backend_totals_fini(&backends);
+	}
+	backend_flow_fini(&flow);
+	if (sums.errors > sums.requests)
+		abort();
 }
 
 static void
@@ -54,6 +92,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	double amount;
 
 	read_scrapes(text);
+	for (const struct ingress_dialect *row = ingress_dialects; row->kind != NULL; row++)
+		read_proxy(arena, text, row);
+	backend_name_is_valid(text);
 	kube_quantity_parse_milli(value_string(text), &amount);
 	if (kube_selector_parse(arena, text, &selector, NULL) == OK)
 		kube_selector_matches(&selector, VALUE_NIL);

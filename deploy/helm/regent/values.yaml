@@ -110,6 +110,11 @@ nodeAgents:
   tolerations: [{operator: Exists}]
   nodeSelector: {kubernetes.io/os: linux}
 
+# The cluster's Envoy or HAProxy pods. The agent scrapes them every second for the ScalingTargets
+# that have ingressBackends. `regent help kubernetes-ingress` lists the kinds and their ports.
+ingressProxies: []
+# - {kind: contour, namespace: projectcontour, selector: app=envoy}
+
 rbac:
   create: true
   # Limit the agent to these namespaces, which must exist. The default is all.

@@ -1,6 +1,7 @@
 /* Configuration keys of regent-agent, and their validation. The YAML file, the
  * flags, --help and the man page all come from one table. */
 #include "agent/config/config.h"
+#include "agent/config/ingress_proxies.h"
 #include "agent/config/plugins.h"
 #include "agent/config/pools.h"
 #include "api/row/row.h"
@@ -123,6 +124,13 @@ static const struct config_key agent_keys[] = {
 	    "shop, billing",
 	    "Watch only these namespaces, so that a Role in each suffices. An entry may be a "
 	    "comma-separated list. Empty watches all."),
+	{ .name = "ingress-proxies",
+	    .type = CONFIG_TREE,
+	    .offset = offsetof(struct agent_config, ingress_proxies),
+	    .unit = "",
+	    .help = "Scrape these pods every second for the targets that have ingress_backends. "
+		    "Requires kubernetes. See regent help kubernetes-ingress.",
+	    .example = "#- {kind: contour, namespace: projectcontour, selector: app=envoy}\n" },
 	KEY("kubernetes-url", TEXT, kubernetes_url, "", 0, 0, "",
 	    "Use this Kubernetes API server. Leave it empty in a pod." HTTP_SERVICE_HELP,
 	    .paths = http_service_paths),
@@ -384,14 +392,17 @@ check_scale_namespaces(const struct agent_config *config, struct diag *diag)
 	return e;
 }
 
+/* Checks the keys whose values are lists of maps. */
 static enum err
-check_pools_and_plugins(const struct agent_config *config, struct diag *diag)
+check_trees(const struct agent_config *config, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct plugin_configs plugins = { 0 };
 	size_t namespaces = config->scale_namespaces.n;
 	enum err e = pools_parse(arena, config, &(struct pool_configs){ 0 }, diag);
 
+	if (e == OK)
+		e = ingress_proxies_parse(arena, config, &(struct ingress_proxies){ 0 }, diag);
 	if (e == OK)
 		e = plugin_configs_parse(arena, config, &plugins, diag);
 	for (size_t i = 0; i < plugins.n; i++)
@@ -509,7 +520,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 	    strcmp(config->on_disconnect, "closed") != 0)
 		return err_set(diag, ERR_INVAL,
 		    "on-disconnect: %s is not one of hold, closed, local", config->on_disconnect);
-	return check_pools_and_plugins(config, diag);
+	return check_trees(config, diag);
 }
 
 struct str

@@ -43,6 +43,7 @@ struct agent_config {
 	bool insecure, verbose;
 	bool kubernetes;
 	uint64_t observe_ms, hook_ms, controller_timeout_ms, disconnect_grace_ms;
+	struct value ingress_proxies; /* Parsed by ingress_proxies.h. */
 	struct value plugins; /* Parsed by plugins.h. */
 	const char *host_root; /* "" or NULL disables it. */
 };

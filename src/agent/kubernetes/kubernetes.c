@@ -1,13 +1,14 @@
 /* Constructs the Kubernetes client and the caches that depend on it. */
 #include "agent/kubernetes/kubernetes.h"
 
+#include "agent/config/ingress_proxies.h"
 #include "agent/kubernetes/invalidation.h"
 #include "agent/kubernetes/pods.h"
 #include "agent/kubernetes/workloads.h"
 #include "kubernetes/client/discovery.h"
 
 struct agent_kubernetes {
-	char *namespaces;
+	char *namespaces, *pod_namespaces;
 	struct k8s_client *client;
 	struct k8s_discovery *discovery;
 	struct pod_cache *pods;
@@ -59,7 +60,8 @@ agent_kubernetes_open(const struct agent_runtime *runtime, struct agent_kubernet
 	kubernetes->namespaces = buf_take(&namespaces);
 	kubernetes->client = client;
 	kubernetes->discovery = k8s_discovery_new(client, on_discovery_refreshed, kubernetes);
-	kubernetes->pods = pod_cache_new(client, kubernetes->namespaces);
+	kubernetes->pod_namespaces = ingress_proxies_add_namespaces(config, kubernetes->namespaces);
+	kubernetes->pods = pod_cache_new(client, kubernetes->pod_namespaces);
 	kubernetes->workloads = workloads_new(client, kubernetes->discovery, kubernetes->pods,
 	    kubernetes->namespaces);
 	*ret = kubernetes;
@@ -76,6 +78,7 @@ agent_kubernetes_close(struct agent_kubernetes *kubernetes)
 	k8s_discovery_free(kubernetes->discovery);
 	k8s_client_free(kubernetes->client);
 	mem_free(kubernetes->namespaces);
+	mem_free(kubernetes->pod_namespaces);
 	mem_free(kubernetes);
 }
 

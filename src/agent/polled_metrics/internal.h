@@ -14,6 +14,8 @@
 
 enum { POLL_TIMEOUT_MS = 10000 };
 
+struct metric_update;
+
 /* A periodic read: of the resource usage in a namespace, or of one other source. */
 struct poll {
 	struct polled_metrics *metrics;
@@ -69,6 +71,7 @@ struct polled_target {
 	bool has_cpu_goal; /* Its spec has a goal for the CPU of whole replicas. */
 	int64_t cpu_followed_until_ns; /* Monotonic. Until then, its load is reported. */
 	struct plugin_counters *counters; /* NULL unless its plugin has been asked for them. */
+	struct ingress_target *ingress; /* NULL unless it has ingress_backends. */
 	uint64_t spec_hash;
 	size_t n_sources;
 	struct source sources[];
@@ -91,6 +94,7 @@ struct polled_metrics {
 	struct plugin_batcher *plugin_batcher, *cpu_batcher; /* For `metrics` and `cpu`. */
 	struct plugin_batcher *counters_batcher; /* For `cpu_counters`. */
 	struct http_client *http; /* For scrapes; it has no credentials. */
+	struct ingress_scraper *ingress; /* NULL without Kubernetes. */
 	struct net_timer *timer;
 	struct map targets, namespaces;
 	bool synced; /* `targets` reflects the state cache. */
@@ -109,6 +113,23 @@ void poll_finish(struct poll *poll, enum err e, size_t cost);
 /* Stores a sample, or for any `e` but OK and ERR_BUSY the error in `diag`. */
 void source_set(struct source *source, enum err e, const struct wire_sample *sample,
     const struct diag *diag);
+
+/* Returns a copy of `text` that fits a sample. Free it with mem_free(). */
+char *sample_error_new(const char *text);
+
+/* Queues the target's samples for the next report. */
+void polled_target_mark_unsent(struct polled_target *target);
+
+/* Adds calls, latencies or arrivals from `endpoint` to the target's metric buckets. Returns false
+ * at the limit of the buckets' keys. */
+bool polled_target_report(const struct polled_target *target, const char *endpoint,
+    const struct metric_update *update);
+
+/* Returns the target's current spec. */
+const struct row_target_spec *polled_target_spec(const struct polled_target *target);
+
+/* Returns the target's latency SLO, or 0 if it has none. */
+double polled_target_slo_ms(const struct polled_target *target);
 
 /* Lists the target's pods, like pod_cache_select(). */
 MUST_CHECK enum err polled_target_pods(const struct polled_target *target, struct arena *arena,

@@ -7,7 +7,6 @@
 #include "agent/polled_metrics/internal.h"
 #include "agent/polled_metrics/series_totals.h"
 #include "api/mixed_counters.h"
-#include "api/row/scaling_spec.h"
 #include "decision/pipeline/pipeline.h"
 #include "net/http/client.h"
 
@@ -64,33 +63,14 @@ counts_calls(const struct pod_scraper *scraper)
 static void
 update_emit(struct pod_scraper *scraper, const struct metric_update *update)
 {
-	const struct agent_state *state = scraper->source->poll.metrics->state;
-	struct buckets *buckets = agent_state_buckets(state);
-	struct str key = str_from_c(scraper->source->target->key);
-	const struct row_target *row = state_cache_target(agent_state_cache(state), key);
-	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	struct arena *arena;
 	struct diag diag;
 
-	/* The lease may have moved. Queued buckets would later be added to the new holder's. */
-	if (row->lease.known && !connectivity_owns_id(agent_state_connectivity(state)))
-		return;
-	arena = arena_new();
-	key = str_from_c(arena_printf(arena, STR_FMT "\n" METRIC_ENDPOINT_PODS, STR_ARG(key)));
-	if (update->counts_calls)
-		buckets_mark_counted(buckets, key, true, now_s);
-	if (update->overflow_index != 0)
-		buckets_mark_overflow(buckets, key, update->overflow_index, now_s);
-	if (!buckets_add_sums(buckets, key, &update->sums, update->latency, update->n_latency,
-		now_s))
+	if (!polled_target_report(scraper->source->target, METRIC_ENDPOINT_PODS, update))
 		source_set(scraper->source,
 		    err_set(&diag, ERR_LIMIT,
 			"an agent counts calls for at most %d targets and circuits",
 			BUCKETS_KEYS_MAX),
 		    NULL, &diag);
-	buckets_set_source(buckets, key, update->counts_calls ? MEASURE_CALLS : MEASURE_LATENCY,
-	    METRIC_SOURCE_SCRAPE);
-	arena_free(arena);
 }
 
 /* Adds a second at `rate` to `*remainder`, and takes up to `max` whole calls from it. */
@@ -157,23 +137,6 @@ pod_rates(struct scraped_pod *pod, const struct series_totals *totals, struct ca
 	return true;
 }
 
-static const struct row_target_spec *
-get_spec(const struct pod_scraper *scraper)
-{
-	const struct agent_state *state = scraper->source->poll.metrics->state;
-	struct str key = str_from_c(scraper->source->target->key);
-
-	return &state_cache_target(agent_state_cache(state), key)->spec;
-}
-
-static double
-get_slo_ms(const struct pod_scraper *scraper)
-{
-	double slo_ms, budget;
-
-	return scaling_spec_slo(get_spec(scraper), &slo_ms, &budget) ? slo_ms : 0;
-}
-
 static void
 pod_record(struct scraped_pod *pod, struct series_totals *totals)
 {
@@ -191,7 +154,8 @@ pod_record(struct scraped_pod *pod, struct series_totals *totals)
 		scraper->round.rates.calls += rates.calls;
 		scraper->round.rates.errors += rates.errors;
 		if (counts_calls(scraper) &&
-		    series_totals_latency(&pod->last, totals, get_slo_ms(scraper), &builder)) {
+		    series_totals_latency(&pod->last, totals,
+			polled_target_slo_ms(scraper->source->target), &builder)) {
 			builder.update.counts_calls = false;
 			update_emit(scraper, &builder.update);
 		}
@@ -392,7 +356,8 @@ scrape_poll_start(struct poll *poll)
 	e = kube_selector_parse(poll->arena, str_from_c(source->selector), &scraper->query.selector,
 	    &diag);
 	if (e == OK && counts_calls(scraper))
-		series_query_set_dialect(&scraper->query, poll->arena, get_spec(scraper)->dialect);
+		series_query_set_dialect(&scraper->query, poll->arena,
+		    polled_target_spec(source->target)->dialect);
 	if (e == OK)
 		e = polled_target_pods(source->target, poll->arena, &pods, &diag);
 	if (e == OK && pods.n > SCRAPE_PODS_MAX)

@@ -5,6 +5,8 @@
  * two seconds late. A tick therefore sees a sample that was read just before it. */
 #include <limits.h>
 
+#include "agent/polled_metrics/ingress_scraper.h"
+#include "agent/polled_metrics/ingress_target.h"
 #include "agent/polled_metrics/internal.h"
 #include "api/row/scaling_spec.h"
 #include "api/row/summary.h"
@@ -163,27 +165,36 @@ source_fini(struct source *source)
 		mem_free(texts[i]);
 }
 
+char *
+sample_error_new(const char *text)
+{
+	char *error = mem_memdup0(text, strnlen(text, SAMPLE_ERROR_MAX));
+
+	utf8_sanitize(error);
+	return error;
+}
+
+void
+polled_target_mark_unsent(struct polled_target *target)
+{
+	if (!target->unsent)
+		TAILQ_INSERT_TAIL(&target->namespace->poll.metrics->unsent, target, unsent_link);
+	target->unsent = true;
+}
+
 void
 source_set(struct source *source, enum err e, const struct wire_sample *sample,
     const struct diag *diag)
 {
-	struct polled_target *target = source->target;
-
 	if (e == ERR_BUSY)
 		return;
 	mem_free(source->error);
-	source->error = NULL;
+	source->error = e == OK ? NULL : sample_error_new(diag->text);
 	source->sample = e == OK ? *sample : (struct wire_sample){ 0 };
 	/* A slow source does not excuse the time after this read. */
 	source->sample.delay_s = MIN(source->sample.delay_s, source->sample.age_s);
 	source->read_ns = clock_mono_ns();
-	if (e != OK) {
-		source->error = mem_memdup0(diag->text, strnlen(diag->text, SAMPLE_ERROR_MAX));
-		utf8_sanitize(source->error);
-	}
-	if (!target->unsent)
-		TAILQ_INSERT_TAIL(&source->poll.metrics->unsent, target, unsent_link);
-	target->unsent = true;
+	polled_target_mark_unsent(source->target);
 }
 
 /* Targets */
@@ -212,13 +223,67 @@ polled_target_pods(const struct polled_target *target, struct arena *arena, stru
 	    workload->namespace, workload->selector, ret, diag);
 }
 
+static const struct row_target *
+get_row(const struct polled_target *target)
+{
+	return state_cache_target(agent_state_cache(target->namespace->poll.metrics->state),
+	    str_from_c(target->key));
+}
+
+const struct row_target_spec *
+polled_target_spec(const struct polled_target *target)
+{
+	return &get_row(target)->spec;
+}
+
+double
+polled_target_slo_ms(const struct polled_target *target)
+{
+	double slo_ms, budget;
+
+	return scaling_spec_slo(polled_target_spec(target), &slo_ms, &budget) ? slo_ms : 0;
+}
+
+bool
+polled_target_report(const struct polled_target *target, const char *endpoint,
+    const struct metric_update *update)
+{
+	const struct agent_state *state = target->namespace->poll.metrics->state;
+	struct buckets *buckets = agent_state_buckets(state);
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	struct buf text = { 0 };
+	struct str key;
+	bool fits;
+
+	/* The lease may have moved. Queued buckets would later be added to the new holder's. */
+	if (get_row(target)->lease.known && !connectivity_owns_id(agent_state_connectivity(state)))
+		return true;
+	buf_printf(&text, "%s\n%s", target->key, endpoint);
+	key = buf_str(&text);
+	if (update->counts_calls)
+		buckets_mark_counted(buckets, key, true, now_s);
+	if (update->lost_s != 0)
+		buckets_mark_lost(buckets, key, update->lost_s, now_s);
+	if (update->overflow_index != 0)
+		buckets_mark_overflow(buckets, key, update->overflow_index, now_s);
+	fits = buckets_add_sums(buckets, key, &update->sums, update->latency, update->n_latency,
+	    now_s);
+	buckets_add_arrivals(buckets, key, &update->arrivals, now_s);
+	if (update->counts_calls)
+		buckets_set_source(buckets, key, MEASURE_CALLS, METRIC_SOURCE_SCRAPE);
+	if (update->n_latency != 0)
+		buckets_set_source(buckets, key, MEASURE_LATENCY, METRIC_SOURCE_SCRAPE);
+	buf_fini(&text);
+	return fits;
+}
+
 size_t
 polled_target_ordered(const struct polled_target *target)
 {
 	const struct polled_metrics *metrics = target->namespace->poll.metrics;
 	struct str key = str_from_c(target->key);
 	const struct workload *workload = workload_get(metrics, key);
-	const struct row_target *row = state_cache_target(agent_state_cache(metrics->state), key);
+	const struct row_target *row = get_row(target);
 
 	if (workload != NULL)
 		return (size_t)workload->requested;
@@ -236,7 +301,7 @@ spec_metrics(const struct polled_metrics *metrics, struct str key)
 }
 
 /* Another dialect gives other totals, so a scrape then needs new baselines. Another plugin or
- * resource has another CPU. */
+ * resource has another CPU. A histogram takes over the ended calls from the ingress. */
 static uint64_t
 sources_hash(const struct polled_metrics *metrics, struct str key)
 {
@@ -245,6 +310,9 @@ sources_hash(const struct polled_metrics *metrics, struct str key)
 
 	return value_hash(spec_metrics(metrics, key)) ^
 	    (value_defined(spec->dialect) ? value_hash(spec->dialect) : 0) ^
+	    (scaling_spec_has_ingress(spec) ?
+		    value_hash(spec->ingress_backends) + (spec->histogram.len != 0) :
+		    0) ^
 	    (spec->actuator.plugin.len != 0 ? value_hash(spec->actuator.raw) : 0);
 }
 
@@ -299,6 +367,10 @@ target_add(struct polled_metrics *metrics, struct str key, const struct row_targ
 		    &(struct metric_entry){ .from = METRIC_FROM_RESOURCE,
 			.resource = str_from_c(pod_resource_name(i)) },
 		    false);
+	if (target->has_workload && scaling_spec_has_ingress(&row->spec)) {
+		target->ingress = ingress_target_new(target);
+		ingress_scraper_invalidate(metrics->ingress);
+	}
 	arena_free(arena);
 }
 
@@ -310,6 +382,9 @@ target_remove(struct polled_metrics *metrics, struct polled_target *target)
 	for (size_t i = 0; i < target->n_sources; i++)
 		source_fini(&target->sources[i]);
 	plugin_counters_free(target->counters);
+	if (target->ingress != NULL)
+		ingress_scraper_invalidate(metrics->ingress);
+	ingress_target_free(target->ingress);
 	if (target->unsent)
 		TAILQ_REMOVE(&metrics->unsent, target, unsent_link);
 	LIST_REMOVE(target, link);
@@ -389,6 +464,8 @@ on_timer(void *data)
 			poll_enqueue_if_due(&target->namespace->poll, target->namespace, now_ns);
 		else if (target->has_cpu_goal)
 			plugin_counters_poll(target);
+		if (target->ingress != NULL)
+			ingress_target_count_calls(target->ingress);
 		for (size_t k = 0; k < target->n_sources; k++) {
 			pod_scraper_count_calls(target->sources[k].scraper);
 			if (target->sources[k].poll.from != METRIC_FROM_RESOURCE)
@@ -398,6 +475,8 @@ on_timer(void *data)
 	}
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
 		queue_run(metrics, from);
+	if (metrics->ingress != NULL)
+		ingress_scraper_poll(metrics->ingress);
 	uv_update_time(metrics->runtime->loop);
 	net_timer_start(metrics->timer,
 	    (uint64_t)(1000 + MARGIN_MS - clock_wall_ns() / NS_PER_MS % 1000), 0);
@@ -435,9 +514,11 @@ polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *stat
 	TAILQ_INIT(&metrics->unsent);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
 		fair_queue_init(&metrics->queues[from].turns);
-	if (kubernetes != NULL)
+	if (kubernetes != NULL) {
+		metrics->ingress = ingress_scraper_new(metrics);
 		workloads_set_scraper(agent_kubernetes_workloads(kubernetes),
 		    (struct workloads_scraper){ scrape_jobs_now, metrics });
+	}
 	net_timer_start(metrics->timer, 0, 0);
 	return metrics;
 }
@@ -451,6 +532,7 @@ polled_metrics_free(struct polled_metrics *metrics)
 		return;
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;)
 		target_remove(metrics, entry->data);
+	ingress_scraper_free(metrics->ingress);
 	plugin_batcher_free(metrics->plugin_batcher);
 	plugin_batcher_free(metrics->cpu_batcher);
 	plugin_batcher_free(metrics->counters_batcher);
@@ -524,6 +606,12 @@ polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena)
 				pair.val = value_object_with(arena, pair.val,
 				    value_string_c(source->name), sample_encode(source, arena));
 		}
+		if (ingress_target_error(target->ingress) != NULL)
+			pair.val = value_object_with(arena, pair.val,
+			    value_string_c(SAMPLE_INGRESS),
+			    OBJECT(arena,
+				{ "error",
+				    value_string_c(ingress_target_error(target->ingress)) }));
 		avec_push(arena, &pairs, pair);
 		value_to_msgpack(pair.key, &bytes);
 		value_to_msgpack(pair.val, &bytes);

@@ -1,5 +1,5 @@
 /* Reads the metrics of this agent's targets: from Kubernetes' resource, custom and
- * external metrics APIs, by scraping their pods, and from plugins.
+ * external metrics APIs, by scraping their pods and the ingress proxies, and from plugins.
  *
  * Those sources have averaged their values already, so the controllers get the latest
  * sample of each metric rather than a window. A sample from Kubernetes includes the pods

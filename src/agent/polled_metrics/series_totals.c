@@ -55,9 +55,8 @@ calls_add(struct call_sums *sums, enum series_class kind, bool is_failure, doubl
 	sums->streams += kind == SERIES_STREAM ? n : 0;
 }
 
-/* Returns false at the limit. */
-static bool
-bucket_add(struct series_totals *totals, struct value labels, double count)
+bool
+series_totals_add_bucket(struct series_totals *totals, struct value labels, double count)
 {
 	const struct value *text = value_object_get_c(labels, "le");
 	struct bucket bucket = { 0 };
@@ -100,7 +99,7 @@ metric_add_sample(struct reader *r, const struct exposition_sample *s, struct va
 	double timed = kind == SERIES_SUCCESS || kind == SERIES_FAILURE ? s->value : 0;
 
 	if (distribution && str_eq_c(suffix, "_bucket"))
-		return bucket_add(&r->totals, labels, timed);
+		return series_totals_add_bucket(&r->totals, labels, timed);
 	if (distribution && str_eq_c(suffix, "_sum")) {
 		r->totals.sum += timed;
 		r->has_sum = true;

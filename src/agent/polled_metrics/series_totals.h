@@ -36,6 +36,9 @@ void series_query_set_dialect(struct series_query *query, struct arena *arena, s
 MUST_CHECK enum err series_totals_parse(struct str text, const struct series_query *query,
     struct series_totals *ret, struct diag *diag);
 
+/* Adds `count` to the bucket that the label `le` names. Returns false beyond TOTALS_BUCKETS_MAX. */
+bool series_totals_add_bucket(struct series_totals *totals, struct value labels, double count);
+
 /* Frees the buckets. */
 void series_totals_fini(struct series_totals *totals);
 

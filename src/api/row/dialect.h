@@ -78,6 +78,45 @@ bool exporter_uses_label(const struct exporter *exporter, struct str label);
 /* Returns true if `label` is the row's `phase_label`. */
 bool exporter_is_phase_label(const struct exporter *exporter, struct str label);
 
+/* What a series of an ingress proxy says about one back end. */
+enum backend_role {
+	BACKEND_BEGUN, /* A counter of calls. Several such series add up. */
+	BACKEND_IN_FLIGHT, /* A gauge of the calls that have begun and not ended. */
+	BACKEND_QUEUED, /* A gauge of those of them that wait for a free replica. */
+	BACKEND_PENDING, /* A gauge of calls that are not counted as begun or in flight yet. */
+	BACKEND_RESPONSES, /* A counter by class of status. */
+	BACKEND_DURATIONS, /* A histogram in milliseconds, which is updated in batches. */
+	BACKEND_PRESENCE, /* Its value is ignored, but it exists before the first call. */
+};
+
+struct backend_series {
+	const char *metric;
+	enum backend_role role;
+};
+
+/* How the agent reads the back ends of Envoy or HAProxy. */
+struct proxy_engine {
+	/* The request is `path`, and then `filter` in percent-encoding, if there is one. That is a
+	 * regular expression in which %s stands for the names of the back ends. */
+	const char *path, *filter;
+	const struct backend_series *series; /* It ends with a NULL metric. */
+	const char *const *name_labels, *const *class_labels;
+	bool has_durations;
+	bool omits_canceled_calls; /* A call whose client has left is in no class of status. */
+};
+
+/* A kind of ingress proxy in the agent's key `ingress-proxies`. */
+struct ingress_dialect {
+	const char *kind, *title;
+	const struct proxy_engine *engine;
+	unsigned port; /* The default port of its statistics. */
+	const char *const *backend_names; /* Templates, as backend_name.h describes them. */
+	bool is_modeled; /* The tests imitate its names, and do not run its controller. */
+};
+
+/* The table, which ends with a NULL kind. */
+extern const struct ingress_dialect ingress_dialects[];
+
 /* The facts about one metric: those of its exporter, except for those that the user has stated. */
 struct dialect {
 	const struct exporter *exporter;

@@ -66,6 +66,12 @@ scaling_spec_scrapes_calls(const struct row_target_spec *spec)
 }
 
 bool
+scaling_spec_has_ingress(const struct row_target_spec *spec)
+{
+	return spec->ingress_backends.tag == VALUE_ARRAY && spec->ingress_backends.len != 0;
+}
+
+bool
 scaling_spec_scrapes_jobs(const struct row_target_spec *spec)
 {
 	struct metric_entry entry;

@@ -66,6 +66,9 @@ bool scaling_spec_has_reader(const struct row_target_spec *spec, enum metric_rea
 /* Returns true if the target's calls and latencies come from scraping its pods. */
 bool scaling_spec_scrapes_calls(const struct row_target_spec *spec);
 
+/* Returns true if the target's actuator counts its calls at the cluster's ingress proxies. */
+bool scaling_spec_has_ingress(const struct row_target_spec *spec);
+
 /* Returns the exporter's metric from which the spec takes the calls, or "" if it names none. */
 struct str scaling_spec_call_metric(const struct row_target_spec *spec);
 

@@ -5,6 +5,7 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "api/row/backend_name.h"
 #include "api/row/call_settings.h"
 #include "api/row/request_histogram.h"
 #include "api/row/scaling_spec.h"
@@ -39,6 +40,16 @@ check_counter(struct value v, struct diag *diag)
 		return OK;
 	return err_set(diag, ERR_INVAL,
 	    "expected a selector without a range, such as http_requests_total{job=\"checkout\"}");
+}
+
+static enum err
+check_backend(struct value v, struct diag *diag)
+{
+	if (backend_name_is_valid(value_str(v)))
+		return OK;
+	return err_set(diag, ERR_INVAL,
+	    "expected the name of a Service, such as cart, or one rule of a route, such as "
+	    "store/rule/0");
 }
 
 static enum err
@@ -211,6 +222,14 @@ check_target(struct value v, struct diag *diag)
 	if (s.replicas != UINT64_MAX && (s.replicas < s.min || s.replicas > s.max))
 		return err_set(diag, ERR_INVAL, "replicas: %u is not between min (%u) and max (%u)",
 		    (unsigned)s.replicas, (unsigned)s.min, (unsigned)s.max);
+	if (scaling_spec_has_ingress(&s) && s.actuator.plugin.len != 0)
+		return err_set(diag, ERR_INVAL,
+		    "ingress_backends: only a Kubernetes workload has them; for a plugin, scrape "
+		    "the proxy in the agent's `sources`");
+	if (scaling_spec_has_ingress(&s) && s.service.len != 0)
+		return err_set(diag, ERR_INVAL,
+		    "ingress_backends: service takes the calls from the callers' reports: remove "
+		    "one of them");
 	arena = arena_new();
 	e = check_metrics(arena, &s, diag);
 	arena_free(arena);

@@ -58,6 +58,10 @@
 	    "how to read `histogram` or a scraped request_rate, where that differs from " \
 	    "`regent help exporters`", \
 	    IS_MAP(dialect_fields)) \
+	FIELD(ingress_backends, ANY, \
+	    "Services of the target's namespace, or routes of Envoy Gateway, whose calls are " \
+	    "counted at the cluster's ingress proxies", \
+	    IS_TEXT(BACKEND_NAME_MAX), .max_items = 8, .check = check_backend) \
 	FIELD(slo, ANY, "latency objective", IS_MAP(slo_fields)) \
 	FIELD(concurrency, COUNT(0), \
 	    "calls that one replica serves at once: its workers, threads or " \

@@ -23,6 +23,9 @@ enum {
 	SCALE_IN_COVERAGE_PERCENT = 90,
 };
 
+/* The name of a sample without a value. Its error says why calls at the ingress go uncounted. */
+#define SAMPLE_INGRESS "arrival_rate"
+
 #define SAMPLE_AMOUNTS(FIELD) \
 	FIELD(sum, U64, OPTIONAL, "total of the measured pods, or the only value") \
 	FIELD(pods, U64, OPTIONAL, "measured pods; for a single value, the ready pods") \

@@ -456,9 +456,31 @@ add_exporter(const struct exporter *x, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
+static void
+add_ingress_dialects(struct buf *out)
+{
+	buf_add_c(out, "| Kind | Proxy | Port | Name of a back end | Tested with |\n");
+	buf_add_c(out, "| -- | -- | -- | -- | -- |\n");
+	for (const struct ingress_dialect *row = ingress_dialects; row->kind != NULL; row++) {
+		buf_printf(out, "| `%s` | %s | %u | ", row->kind, row->title, row->port);
+		for (size_t i = 0; row->backend_names[i] != NULL; i++) {
+			buf_add_c(out, i == 0 ? "`" : " or `");
+			for (const char *c = row->backend_names[i]; *c != '\0'; c++)
+				buf_printf(out, "%s%c", *c == '|' ? "\\" : "", *c);
+			buf_add_byte(out, '`');
+		}
+		buf_printf(out, " | %s |\n",
+		    row->is_modeled ? "A model of its names" : "The proxy");
+	}
+}
+
 bool
 reference_table_add(struct str name, struct buf *out)
 {
+	if (str_eq_c(name, "ingress-proxies")) {
+		add_ingress_dialects(out);
+		return true;
+	}
 	if (str_eq_c(name, "exporters")) {
 		add_exporter(&exporter_conventions, out);
 		for (const struct exporter *x = exporters; x->title != NULL; x++)

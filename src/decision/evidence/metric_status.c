@@ -16,7 +16,8 @@ enum {
 	/* Prometheus shows a series for five minutes after its last sample, and a removed replica
 	 * may take one more to stop. */
 	ENDED_SERIES_S = 360,
-	STATUS_MAX = 10 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
+	UNTIMED_CALLS_MAX = 10, /* A few calls of a window may be streams, which have no time. */
+	STATUS_MAX = 11 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
 _Static_assert((int)STATUS_MAX < (int)SCALE_WATCHED_MAX, "rules can watch all metrics");
 
@@ -471,6 +472,42 @@ add_samples(struct survey *s)
 	}
 }
 
+/* Returns true if `concurrency` lacks the time of the successful calls that have been counted. */
+static bool
+lacks_durations(const struct survey *s)
+{
+	const struct window_stats *window = &s->d->windows->long_window;
+
+	if (s->d->object.target->spec.concurrency == 0 ||
+	    has_member(s->queries, STR(TICK_QUERY_RATE)))
+		return false;
+	return window_is_complete(window) && window->latency.total == 0 &&
+	    window->sums.requests > window->sums.errors + UNTIMED_CALLS_MAX;
+}
+
+/* Adds what the ingress proxies fail to measure. Uncounted calls must not remove replicas. */
+static void
+add_ingress(struct survey *s)
+{
+	struct status status = {
+		.state = STATE_MISSING, .age.age_s = -1, .api = METRIC_ENDPOINT_INGRESS
+	};
+	struct wire_sample sample;
+
+	if (!scaling_spec_has_ingress(&s->d->object.target->spec))
+		return;
+	wire_sample_read(wire_get(s->d->raw_samples, SAMPLE_INGRESS), &sample);
+	if (sample.error.len != 0) {
+		s->d->has_query_error = true;
+		status.error = str_from_c(one_line(s->d->object.arena, sample.error));
+		add_status(s, STR(SAMPLE_INGRESS), status, true);
+	} else if (lacks_durations(s)) {
+		status.error =
+		    STR("the proxy reports no durations; add the service's own histogram");
+		add_status(s, STR("mean_latency_ms"), status, true);
+	}
+}
+
 static void
 add_gauges(struct survey *s)
 {
@@ -534,6 +571,7 @@ target_add_metric_status(struct target_ctx *d, const struct pipeline_observed *o
 	else if (d->in.observed_known)
 		s.n_exporters = d->in.ready_known ? d->in.ready : d->in.observed;
 	d->is_idle = is_idle(&s);
+	add_ingress(&s);
 	add_queries(&s);
 	add_gauges(&s);
 	add_builtins(&s, true);

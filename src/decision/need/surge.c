@@ -7,6 +7,7 @@
  * A surge needs work. Suppose that a service gets 10 calls/s of 0.4 s, and that a stranger adds 100
  * requests a second which take no time. At the time of the earlier calls, those would need eleven
  * times the replicas. input.arrivals.weighted_rate therefore has only the calls that show work. */
+#include "api/row/scaling_spec.h"
 #include "api/wire/wire.h"
 #include "decision/ablation.h"
 #include "decision/forecast/forecast_input.h"
@@ -18,6 +19,9 @@
 /* If replicas at 70% get twice their load, 57% of the additional calls pile up, and more at a
  * higher load. A queue that forms by chance grows far more slowly. */
 #define PILE_UP_SHARE 0.4
+/* Full replicas end about as many calls as they can serve. Chance explains less than this multiple,
+ * so that more show that the calls are cheap. */
+#define CHEAP_THROUGHPUT_FACTOR 2
 
 const char *
 target_surge_obstacle(const struct target_ctx *d, bool is_gauge)
@@ -106,10 +110,23 @@ target_apply_surge(struct target_ctx *d)
 	return d->in.is_surge;
 }
 
+/* Returns true if far more calls pass the proxy than the replicas could serve at the time `call_s`,
+ * and their durations have not been reported yet. A scrape brings those up to 15 s later. */
+static bool
+has_untimed_cheap_calls(const struct target_ctx *d, struct value input, double rate, double call_s)
+{
+	struct value measured = wire_get(wire_get(input, "capacity"), "measured_limit");
+	double limit = MAX((double)d->object.target->spec.concurrency, value_to_double(measured));
+	double passed = rate - d->work.pile_up_rate;
+	double servable = MAX(d->in.observed, d->in.desired) * limit / call_s;
+
+	return d->work.ended_rate < passed / 2 && passed > CHEAP_THROUGHPUT_FACTOR * servable;
+}
+
 /* Returns the calls per second of the time `call_s` that bring as much work as the arriving `rate`,
  * but at most that rate. */
 static double
-weighted_rate(const struct target_ctx *d, double rate, double call_s)
+weighted_rate(const struct target_ctx *d, struct value input, double rate, double call_s)
 {
 	const struct window_work *work = &d->work;
 	/* A flood lowers `call_s` until the mere wait of its calls would match it. */
@@ -123,11 +140,26 @@ weighted_rate(const struct target_ctx *d, double rate, double call_s)
 	/* Otherwise, the rest must be waiting. An abandoned upload is counted, but never waits. */
 	if (rule_acts(CONTROL_RULE_SURGE_NEEDS_WORK, !d->piles_up))
 		return 0;
+	if (rule_acts(CONTROL_RULE_CHEAP_SURGE, has_untimed_cheap_calls(d, input, rate, call_s)))
+		return 0;
 	if (!rule_acts(CONTROL_RULE_CHEAP_SURGE, weight > 0 && weight < FULL_WORK_SHARE))
 		return rate;
 	/* The workers are full, so the calls that end have the mix of those that wait. A cheap
 	 * call's latency is mostly its wait for other calls, and says nothing about its work. */
 	return work->includes_wait ? 0 : rate * weight;
+}
+
+/* Returns the calls per second that a Prometheus query has counted beyond those of the ingress.
+ * For the other sources, the windows have added such calls already. */
+static double
+queried_bypass_rate(const struct target_ctx *d)
+{
+	const struct decision_evidence *evidence = &d->in.evidence;
+
+	if (!scaling_spec_has_ingress(&d->object.target->spec) ||
+	    !value_defined(wire_get(d->object.queries, TICK_QUERY_RATE)))
+		return 0;
+	return MAX(MIN(evidence->rate, evidence->rate_before) - d->in.arrivals.usual, 0);
 }
 
 struct value
@@ -147,7 +179,11 @@ target_with_arrivals(const struct target_ctx *d, struct value input, double rate
 	if (a->source == ARRIVALS_FROM_ENDED_CALLS && !d->in.is_surge)
 		return input;
 	if (rate > expected && value_is_number(call_s))
-		weighted = MAX(weighted, weighted_rate(d, rate, value_to_double(call_s)));
+		weighted = MAX(weighted, weighted_rate(d, input, rate, value_to_double(call_s)));
+	if (rate > expected) {
+		weighted += weighted > expected ? queried_bypass_rate(d) : 0;
+		rate += queried_bypass_rate(d);
+	}
 	return value_object_with(arena, input, value_string_c("arrivals"),
 	    OBJECT(arena,
 		{ "caller", rate > 0 ? target_copy_key(d, d->graph.caller) : VALUE_UNDEF },

@@ -77,6 +77,7 @@ watch_target(const struct tick *tick, struct value value, bool live, struct aren
 	watch->windows_s[watch->n_windows++] = (unsigned)settings.short_window_s;
 	watch_gauges(scaling_spec_gauges(arena, &row.spec), watch);
 	watch->is_scraped = live && scaling_spec_scrapes_calls(&row.spec);
+	watch->has_ingress = live && scaling_spec_has_ingress(&row.spec);
 	watch->scraper = row_target_lease(&row).agent;
 	watch_agents(arena, row.spec.agents, watch);
 	return true;

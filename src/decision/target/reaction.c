@@ -14,7 +14,8 @@ enum {
 };
 
 #define COUNT_ARRIVALS \
-	"Let an agent count the calls as they arrive, from HAProxy, Envoy or a library's middleware"
+	"Let an agent count the calls as they arrive, from HAProxy, Envoy or a library's " \
+	"middleware; on Kubernetes, state `ingressBackends`"
 #define CHART_VALUES "the chart's values nodeAgents.enabled and nodeAgents.cpuCounters"
 #define STATE_CONCURRENCY "State `concurrency`, or a `per_replica` for request_rate"
 

@@ -17,6 +17,10 @@
  * 3. A failed call comes back as a retry, so failures are subtracted.
  * 4. Calls that follow a dip may be the backlog of a stall.
  *
+ * An ingress proxy sees only the calls from outside the cluster. If the service counts its own
+ * calls too, the usual difference is added to the proxy's rate, and its own count may also show a
+ * surge.
+ *
  * Only this file estimates how many calls are retries: demand_at() for a surge, and least_demand()
  * for a tick. The demand at a tick is the higher of that estimate and the successful calls. Its two
  * readers only decide whether it replaces the call rate: discounts_failures() in
@@ -123,6 +127,47 @@ get_view(const struct series *series, int64_t at_s)
 	return view;
 }
 
+static bool
+may_bypass_ingress(const struct arrival_view *view)
+{
+	return view->source == ARRIVALS_FROM_COUNTER && view->series->has_ingress &&
+	    series_has_own_calls(view->series, view->at_s);
+}
+
+/* Returns the same seconds as the service's own metrics show them. */
+static struct arrival_view
+get_own_view(struct arrival_view view)
+{
+	view.source = view.recent.v[ARRIVAL_GAUGES] != 0 ? ARRIVALS_FROM_IN_FLIGHT :
+							   ARRIVALS_FROM_ENDED_CALLS;
+	return view;
+}
+
+/* Returns the calls per second that usually reach the service without passing the ingress.
+ *
+ * The service's own count comes up to 15 s later than the proxy's, so a fall of the load looks like
+ * such calls in one half of the minute. The other half then applies. */
+static double
+bypass_rate(const struct arrival_view *view)
+{
+	enum { HALF_S = (WINDOW_EXACT_S - SURGE_RECENT_S) / 2 };
+	double calls = INFINITY;
+
+	if (!may_bypass_ingress(view))
+		return 0;
+	for (int64_t half = 0; half < 2; half++) {
+		int64_t from_s = view->at_s - WINDOW_EXACT_S + half * HALF_S,
+			to_s = from_s + HALF_S;
+		struct arrival_counts proxy = counts_between(view->series, from_s, to_s);
+		uint64_t own = series_sums(&view->series->seconds, from_s, to_s).v[SUM_REQUESTS];
+
+		if (100 * proxy.v[ARRIVAL_COUNTERS] < WINDOW_COMPLETE_PERCENT * HALF_S)
+			return 0;
+		calls = fmin(calls, (double)own - (double)proxy.v[ARRIVAL_ARRIVED]);
+	}
+	return fmax(calls, 0) / HALF_S;
+}
+
 /* Returns the calls that the source has counted. The calls in flight are left out: they would hide
  * a stall, and they fall a second after its backlog has ended, which looks like a surge. */
 static double
@@ -153,8 +198,9 @@ failed_at(const struct arrival_view *view, int64_t s)
 {
 	struct arrival_counts counts = counts_between(view->series, s, s + 1);
 	struct sums sums = series_sums(&view->series->seconds, s, s + 1);
-	uint64_t failed = counts.v[ARRIVAL_FAILURE_COUNTERS] != 0 ? counts.v[ARRIVAL_FAILED] :
-								    sums.v[SUM_ERRORS];
+	bool is_from_proxy = view->source == ARRIVALS_FROM_COUNTER &&
+	    counts.v[ARRIVAL_FAILURE_COUNTERS] != 0;
+	uint64_t failed = is_from_proxy ? counts.v[ARRIVAL_FAILED] : sums.v[SUM_ERRORS];
 
 	return (double)(failed + sums.v[SUM_REJECTED]);
 }
@@ -297,14 +343,21 @@ is_rise(double rate, double usual)
 	return rate > RISE_FACTOR * usual + 2 * sqrt(MAX(usual, 1.0));
 }
 
+static bool
+has_risen(const struct arrival_view *view)
+{
+	double base = base_rate(view);
+
+	return is_rise(arrived_between(view, view->at_s - 1, view->at_s), base) &&
+	    is_rise(arrived_between(view, view->at_s - 2, view->at_s - 1), base);
+}
+
 bool
 arrivals_may_surge(const struct series *series, int64_t at_s)
 {
-	struct arrival_view view = get_view(series, at_s);
-	double base = base_rate(&view);
+	struct arrival_view view = get_view(series, at_s), own = get_own_view(view);
 
-	return is_rise(arrived_between(&view, at_s - 1, at_s), base) &&
-	    is_rise(arrived_between(&view, at_s - 2, at_s - 1), base);
+	return has_risen(&view) || (may_bypass_ingress(&view) && has_risen(&own));
 }
 
 /* Returns the change of the calls from one half of a span to the other that three quarters of the
@@ -383,7 +436,7 @@ may_be_batch(const struct arrival_view *view, double rate)
 }
 
 /* Returns the highest rate that leaves no agent with more calls than all others together, as in
- * query.c. */
+ * query.c. The agent that reads the ingress counts all calls, and sets the size anyway. */
 static double
 highest_credible_rate(const struct series *series, int64_t at_s)
 {
@@ -400,36 +453,54 @@ highest_credible_rate(const struct series *series, int64_t at_s)
 				rate += (double)latest->n[s % LATEST_SECONDS] / TESTED_S;
 		n_agents += latest->last_s >= at_s - WINDOW_EXACT_S;
 		total += rate;
-		top = MAX(top, rate);
+		if (!series->has_ingress || !str_eq_c(e->key, series->scraper))
+			top = MAX(top, rate);
 	}
 	return n_agents >= WINDOW_CAP_AGENTS ? 2 * (total - top) : INFINITY;
+}
+
+static void
+find_surge(const struct arrival_view *view, struct window_surge *ret)
+{
+	const struct series *series = view->series;
+	int64_t at_s = view->at_s;
+	double first = demand_at(view, at_s - 2), second = demand_at(view, at_s - 1);
+	double lower = MIN(first, second), rate = MIN((first + second) / 2, RISE_FACTOR * lower);
+	double usual = usual_rate(view), bypass = bypass_rate(view);
+
+	if (at_s - TESTED_S <= series->repeated_s || !is_rise(lower, base_rate(view)))
+		return;
+	ret->may_be_backlog = !is_rise(lower - backlog_rate(view, usual), usual) ||
+	    has_dipped(view) || may_be_batch(view, lower);
+	ret->arrival_rate = fmin(rate + bypass, highest_credible_rate(series, at_s));
+	ret->usual_rate = usual + bypass;
+	ret->work = read_work(series, at_s, ret->usual_rate);
 }
 
 void
 arrivals_find_surge(const struct series *series, int64_t at_s, struct window_surge *ret)
 {
-	struct arrival_view view = get_view(series, at_s);
-	double first = demand_at(&view, at_s - 2), second = demand_at(&view, at_s - 1);
-	double lower = MIN(first, second), rate = MIN((first + second) / 2, RISE_FACTOR * lower);
-	double usual = usual_rate(&view);
+	struct arrival_view view = get_view(series, at_s), own_view = get_own_view(view);
+	struct window_surge own = *ret;
 
-	if (at_s - TESTED_S <= series->repeated_s || !is_rise(lower, base_rate(&view)))
+	find_surge(&view, ret);
+	if (!may_bypass_ingress(&view))
 		return;
-	ret->may_be_backlog = !is_rise(lower - backlog_rate(&view, usual), usual) ||
-	    has_dipped(&view) || may_be_batch(&view, lower);
-	ret->arrival_rate = fmin(rate, highest_credible_rate(series, at_s));
-	ret->usual_rate = usual;
-	ret->work = read_work(series, at_s, usual);
+	find_surge(&own_view, &own);
+	if (own.arrival_rate > 0 && !own.may_be_backlog &&
+	    (ret->may_be_backlog || own.arrival_rate > ret->arrival_rate))
+		*ret = own;
 }
 
 struct window_inflow
 arrivals_inflow(const struct series *series, int64_t at_s)
 {
 	struct arrival_view view = get_view(series, at_s);
+	double bypass = bypass_rate(&view);
 
 	return (struct window_inflow){
-		.rate = arrived_between(&view, at_s - TESTED_S, at_s) / TESTED_S,
-		.usual_rate = usual_rate(&view),
+		.rate = arrived_between(&view, at_s - TESTED_S, at_s) / TESTED_S + bypass,
+		.usual_rate = usual_rate(&view) + bypass,
 		.ended_rate = successes_between(series, at_s - TESTED_S, at_s) / TESTED_S,
 		.call_s = call_time_s(series, at_s - TESTED_S, at_s),
 	};
@@ -493,7 +564,8 @@ recent_rate(const struct arrival_view *view)
 	for (int64_t s = from_s; s < view->at_s; s++)
 		if (!is_reported(view, s))
 			return -1;
-	return (arrived_between(view, from_s, view->at_s) + (double)rejected) / SPAN_S;
+	return (arrived_between(view, from_s, view->at_s) + (double)rejected) / SPAN_S +
+	    bypass_rate(view);
 }
 
 static bool

@@ -241,6 +241,7 @@ struct call_coverage {
 	int64_t listed_from_s; /* The oldest bucket with a list of replicas. */
 	int64_t replica_s; /* The newest bucket with a replica. */
 	int64_t anonymous_s; /* The newest bucket with calls, but without a replica. */
+	int64_t own_s; /* The newest bucket with calls that were not counted at the ingress. */
 	int64_t sampled_from_s; /* When the first sampled counts became steady. */
 	struct call_gap *gaps; /* NULL until a source is lost. */
 };
@@ -274,7 +275,8 @@ struct series {
 	uint64_t watched;
 	unsigned requested_s[WINDOW_PER_KEY_MAX];
 	size_t n_requested;
-	char *scraper; /* As in struct window_watch; NULL unless the calls are scraped. */
+	bool is_scraped, has_ingress; /* As in struct window_watch. */
+	char *scraper; /* As in struct window_watch; NULL unless one of those two is set. */
 	struct map *allowlist; /* Allowed agent names; NULL allows the region. */
 	struct watched_gauge *gauges, *requested_gauges; /* NULL until there is one. */
 	size_t n_gauges, n_requested_gauges;
@@ -458,7 +460,10 @@ bool replicas_are_listed(const struct series *series, int64_t at_s);
 /* Computes the result of window_store_replicas(). */
 struct window_replicas window_replicas(const struct window_store *store, struct str key,
     struct str target, int64_t from_s, int64_t at_s);
-/* Returns the partition of the agent that scrapes the target's pods, or NULL if it is silent. */
+/* Returns true if a source other than the ingress has recently reported calls of the target. */
+bool series_has_own_calls(const struct series *series, int64_t at_s);
+/* Returns the partition of the one agent that counts the target's calls, at its pods or at the
+ * ingress. Returns NULL if there is no such agent, or if it is silent. */
 const struct part *series_active_scraper(const struct series *series, int64_t at_s);
 /* Returns true if the series is incomplete without the reports of this partition's agent. */
 bool part_is_expected(const struct series *series, const struct part *part, int64_t at_s);

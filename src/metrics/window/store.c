@@ -446,15 +446,35 @@ without_instance(const struct metric_bucket *bucket, struct generation_flow word
 	return ret;
 }
 
+/* Returns true if a bucket's ended calls are from the series' one source of them. A service's own
+ * metrics have the calls that pass the ingress, and also those that do not. */
+static bool
+is_source_of_calls(const struct series *series, bool is_from_scraper, struct str endpoint,
+    int64_t at)
+{
+	if (series->is_scraped)
+		return is_from_scraper && str_eq_c(endpoint, METRIC_ENDPOINT_PODS);
+	return !str_eq_c(endpoint, METRIC_ENDPOINT_INGRESS) ||
+	    (is_from_scraper && !series_has_own_calls(series, at));
+}
+
 /* Removes the calls that do not come from the series' one source of them. Rejections
  * remain, because only callers know those, and so do the arrivals at a proxy. */
 static void
-remove_foreign_calls(const struct series *series, struct str agent, struct metric_bucket *bucket)
+remove_foreign_calls(struct series *series, struct str agent, struct metric_bucket *bucket,
+    int64_t at)
 {
+	bool is_ingress = str_eq_c(bucket->endpoint, METRIC_ENDPOINT_INGRESS), is_from_scraper;
 	struct metric_sums *sums = &bucket->sums;
 
-	if (series == NULL || series->scraper == NULL ||
-	    (str_eq_c(agent, series->scraper) && str_eq_c(bucket->endpoint, METRIC_ENDPOINT_PODS)))
+	if (series == NULL || series->watched == 0)
+		return;
+	is_from_scraper = series->scraper != NULL && str_eq_c(agent, series->scraper);
+	if (is_ingress && !(is_from_scraper && series->has_ingress))
+		bucket->arrivals = (struct arrival_counts){ 0 };
+	if (!is_ingress && sums->requests != 0)
+		series->calls.own_s = MAX(series->calls.own_s, at);
+	if (is_source_of_calls(series, is_from_scraper, bucket->endpoint, at))
 		return;
 	sums->requests = sums->errors = sums->slow = sums->retries = sums->overloads = 0;
 	bucket->n_latency = bucket->n_flows = bucket->lost_s = bucket->overflow_index = 0;
@@ -480,7 +500,7 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 		store->counts.unauthorized++;
 		return WINDOW_UNAUTHORIZED;
 	}
-	remove_foreign_calls(series, report->agent, &service_bucket);
+	remove_foreign_calls(series, report->agent, &service_bucket, MIN(at, now_s));
 	if (at <= now_s - WINDOW_LATE_MAX_S || at <= 0) {
 		if (series != NULL && at > 0)
 			series_add_late(series, report->agent, &service_bucket, at);
@@ -730,7 +750,9 @@ static void
 scraper_set(struct series *series, const struct window_watch *watch)
 {
 	mem_free(series->scraper);
-	series->scraper = !watch->is_scraped ?
+	series->is_scraped = watch->is_scraped;
+	series->has_ingress = watch->has_ingress;
+	series->scraper = !watch->is_scraped && !watch->has_ingress ?
 	    NULL :
 	    mem_memdup0(watch->scraper.len == 0 ? "" : watch->scraper.p, watch->scraper.len);
 }

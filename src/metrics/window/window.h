@@ -61,6 +61,7 @@ enum {
 
 #define METRIC_ENDPOINT_AMBIGUOUS '?'
 #define METRIC_ENDPOINT_PODS "pods" /* The pods that a target's spec scrapes. */
+#define METRIC_ENDPOINT_INGRESS "ingress" /* The proxies that have a target's ingress_backends. */
 
 /* Sums over a bucket, an interval or a window. */
 struct metric_sums {
@@ -314,6 +315,9 @@ struct window_watch {
 	/* Calls and latencies count only from METRIC_ENDPOINT_PODS of the agent `scraper`,
 	 * which is empty while there is none. */
 	bool is_scraped;
+	/* METRIC_ENDPOINT_INGRESS counts only if this is set, and only from `scraper`. Its ended
+	 * calls count only while no other source reports any. */
+	bool has_ingress;
 	struct str scraper;
 	/* The custom gauges to keep. Others are dropped. */
 	struct {

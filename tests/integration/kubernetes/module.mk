@@ -7,6 +7,7 @@ kubernetes_tests = \
 	tests/integration/kubernetes/test_end_to_end.py \
 	tests/integration/kubernetes/test_idle_pods.py \
 	tests/integration/kubernetes/test_import.py \
+	tests/integration/kubernetes/test_ingress.py \
 	tests/integration/kubernetes/test_keda_operator.py \
 	tests/integration/kubernetes/test_kubelet.py \
 	tests/integration/kubernetes/test_metrics.py \
@@ -21,6 +22,7 @@ EXTRA_DIST += $(kubernetes_tests) \
 	tests/integration/kubernetes/chart_values.yaml \
 	tests/integration/kubernetes/conftest.py \
 	tests/integration/kubernetes/hpa_states.py \
+	tests/integration/kubernetes/ingress_site.py \
 	tests/integration/kubernetes/kubelet_api.py \
 	tests/integration/kubernetes/linux_namespace.py \
 	tests/integration/kubernetes/pod_runner.py

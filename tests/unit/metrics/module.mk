@@ -18,6 +18,7 @@ metrics_tests = \
 	tests/unit/metrics/window/test_gauge \
 	tests/unit/metrics/window/test_hist \
 	tests/unit/metrics/window/test_impute \
+	tests/unit/metrics/window/test_ingress \
 	tests/unit/metrics/window/test_metric_buckets \
 	tests/unit/metrics/window/test_prefix_sum \
 	tests/unit/metrics/window/test_query \
@@ -71,6 +72,7 @@ tests_unit_metrics_window_test_cpu_meter_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(
 tests_unit_metrics_window_test_gauge_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_hist_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_impute_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_metrics_window_test_ingress_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_metric_buckets_LDADD = $(METRICS_LIBS) $(REGO_LIBS) \
 	$(TEST_LIBS)
 tests_unit_metrics_window_test_prefix_sum_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)

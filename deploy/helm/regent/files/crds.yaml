@@ -148,6 +148,15 @@ spec:
                 type: string
                 description: 'timeout of the scale hook (default: 30s)'
                 pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
+              ingressBackends:
+                type: array
+                description: "Services of the target's namespace, or routes of Envoy Gateway, whose calls are counted at the cluster's ingress proxies"
+                items:
+                  type: string
+                  maxLength: 253
+                  minLength: 1
+                  pattern: '^[a-z0-9-]+(/rule/[0-9]+)?$'
+                maxItems: 8
               labels:
                 type: object
                 description: labels passed to the policy

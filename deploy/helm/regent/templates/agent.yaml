@@ -2,6 +2,7 @@
 {{- $config := dict "kubernetes" true "kubernetes-resources" true -}}
 {{- $labels := dict "labels" (append (.Values.agent.config.labels | default list) "failover=kubernetes") -}}
 {{- with .Values.rbac.namespaces }}{{ $_ := set $config "kubernetes-namespaces" . }}{{ end -}}
+{{- with .Values.ingressProxies }}{{ $_ := set $config "ingress-proxies" . }}{{ end -}}
 {{- if .Values.serviceMonitor.enabled }}{{ $_ := set $config "http-tokens" "/secrets/tokens/tokens" }}{{ end -}}
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.agent.config $labels | toYaml }}
 {{- end }}

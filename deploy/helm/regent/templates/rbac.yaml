@@ -65,6 +65,11 @@ subjects:
 {{- include "regent.grant" (list $ "agent" . "bundle-sources" `[{apiGroups: [""], resources: [configmaps], verbs: [list, watch]}]`) }}
 {{- end }}
 {{- if .Values.rbac.namespaces }}
+{{- $proxyNamespaces := dict }}
+{{- range .Values.ingressProxies }}{{ $_ := set $proxyNamespaces .namespace true }}{{ end }}
+{{- range $namespace, $_ := $proxyNamespaces }}
+{{- include "regent.grant" (list $ "agent" $namespace "ingress-proxies" `[{apiGroups: [""], resources: [pods], verbs: [list, watch]}]`) }}
+{{- end }}
 {{- /* Events about cluster-scoped objects belong in the namespace default. */}}
 {{- include "regent.grant" (list $ "agent" "default" "bundle-events" `[{apiGroups: [""], resources: [events], verbs: [create, patch]}]`) }}
 {{- end }}

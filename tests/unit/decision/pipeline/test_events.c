@@ -286,6 +286,9 @@ TEST(surge_needs_work)
 		{ COUNTER, { 1200, 600, 0, 500 }, 12 }, /* They wait inside the replicas. */
 		{ COUNTER, { 1200, 400, 0, 100 }, 4 }, /* Uploads are abandoned. */
 		{ COUNTER, { 1200, 600, 0, 100, 50 }, 4 }, /* A queue forms by chance meanwhile. */
+		/* The ended calls come from an earlier scrape, and only the proxy's counts are new. */
+		{ COUNTER, { 4000, 400, 0, 100, 3400 }, 12 },
+		{ COUNTER, { 4000, 400, 0, 100, 2000 }, 4 }, /* So many pass that they are cheap. */
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -304,6 +307,22 @@ TEST(surge_needs_work)
 			fail_msg("case %zu: %d", i, (int)fixture_int(w.row, "desired"));
 		fixture_fini(&w);
 	}
+}
+
+/* The four replicas can serve 571 calls/s. Of the 400 that Prometheus counts, 100 pass the ingress. */
+TEST(surge_at_the_ingress_includes_the_other_calls_of_a_query)
+{
+	struct fixture w;
+
+	target_init(&w,
+	    "{\"key\": \"" WEB "\", \"revision\": 7, \"desired\": 4, \"decided\": "
+	    "{\"revision\": 7}, \"spec\": {\"min\": 1, \"max\": 500, \"ingress_backends\": [\"web\"], "
+	    "\"metrics\": [{\"name\": \"request_rate\", \"query\": \"q\", \"per_replica\": 100}]}}");
+	w.tick.queried = fixture_json(&w,
+	    "{\"" WEB "\": {\"request_rate\": 400, \"" TICK_QUERY_RATE_BEFORE "\": 400}}");
+	serve(&w, COUNTER, 1, 70, (struct traffic){ 100 });
+	assert_int_equal(serve(&w, COUNTER, 1, 2, (struct traffic){ 500 }), 8);
+	fixture_fini(&w);
 }
 
 TEST(rise_becomes_a_surge_when_it_exceeds_the_capacity)

@@ -1,0 +1,348 @@
+/* Keeps a target's flows, one for each back end at each pod, and judges whether they are all. */
+#include "agent/polled_metrics/ingress_target.h"
+
+#include <math.h>
+
+#include "agent/polled_metrics/backend_flow.h"
+#include "agent/polled_metrics/internal.h"
+#include "api/row/scaling_spec.h"
+#include "decision/pipeline/pipeline.h"
+
+enum {
+	FLOW_KEEP_S = 10, /* Without a scrape. By then, its ended calls have been played. */
+	ERROR_DELAY_S = 10, /* Kubernetes notices within this time that a container has ended. */
+	USUAL_ROUNDS = 10, /* The time constant of the usual rate of arrivals. */
+	/* A back end at which so many calls have ended without any response does not serve HTTP. */
+	UNANSWERED_CALLS_MAX = 100,
+};
+
+struct pod_flow {
+	char *id; /* The pod's UID and the back end's name. */
+	size_t proxy;
+	bool is_current; /* This round has read it. */
+	struct backend_flow flow;
+};
+
+struct wanted_backend {
+	char *name;
+	bool is_found; /* In this round. */
+};
+
+struct ingress_target {
+	struct polled_target *owner;
+	VEC(struct wanted_backend) backends;
+	bool counts_calls; /* The spec names no other source of the ended calls. */
+	struct map flows; /* Of struct pod_flow, by `id`. */
+
+	/* The result of the latest round. */
+	struct arrival_counts arrivals;
+	bool is_playing, is_partial;
+
+	double usual_rate; /* Of the arrivals in complete rounds; 0 before the first. */
+	unsigned lost_s; /* The seconds for which some ended calls have been missing. */
+	int64_t failing_ns; /* Monotonic. The start of the current fault, or 0. */
+	char *error;
+};
+
+struct round_sums {
+	double arrival_rate, failure_rate, in_flight, queued;
+	bool has_rates, has_queue;
+	bool has_baseline_only; /* Some flow has no rates yet. */
+	bool has_any_playing, has_any_waiting; /* For the first durations of a flow. */
+	bool has_responses;
+	double unanswered; /* The ended calls of the flows that have never had a response. */
+	bool uses_proxy[INGRESS_PROXIES_MAX];
+};
+
+struct ingress_target *
+ingress_target_new(struct polled_target *owner)
+{
+	const struct row_target_spec *spec = polled_target_spec(owner);
+	struct ingress_target *target = mem_zalloc(sizeof(*target));
+
+	target->owner = owner;
+	target->counts_calls = spec->histogram.len == 0 &&
+	    scaling_spec_entry(spec, STR(TICK_QUERY_RATE)).from == METRIC_FROM_AGENTS;
+	for (uint32_t i = 0; i < spec->ingress_backends.len; i++) {
+		struct str name = value_str(spec->ingress_backends.items[i]);
+
+		vec_push(&target->backends,
+		    (struct wanted_backend){ .name = mem_memdup0(name.p, name.len) });
+	}
+	return target;
+}
+
+static void
+flow_remove(struct ingress_target *target, struct pod_flow *flow)
+{
+	map_delete(&target->flows, str_from_c(flow->id));
+	backend_flow_fini(&flow->flow);
+	mem_free(flow->id);
+	mem_free(flow);
+}
+
+void
+ingress_target_free(struct ingress_target *target)
+{
+	struct map_entry *entry;
+
+	if (target == NULL)
+		return;
+	for (size_t i = 0; (entry = map_next(&target->flows, &i)) != NULL;)
+		flow_remove(target, entry->data);
+	map_fini(&target->flows);
+	for (size_t i = 0; i < target->backends.n; i++)
+		mem_free(target->backends.items[i].name);
+	vec_fini(&target->backends);
+	mem_free(target->error);
+	mem_free(target);
+}
+
+const char *
+ingress_target_backend(const struct ingress_target *target, size_t i)
+{
+	return i < target->backends.n ? target->backends.items[i].name : NULL;
+}
+
+const char *
+ingress_target_error(const struct ingress_target *target)
+{
+	return target == NULL ? NULL : target->error;
+}
+
+void
+ingress_target_add(struct ingress_target *target, size_t backend,
+    const struct backend_reading *reading)
+{
+	struct pod_flow *flow;
+	struct buf id = { 0 };
+
+	target->backends.items[backend].is_found = true;
+	buf_printf(&id, "%s " STR_FMT, reading->pod_uid, STR_ARG(reading->name));
+	flow = map_get(&target->flows, buf_str(&id));
+	if (flow == NULL) {
+		flow = mem_alloc(sizeof(*flow));
+		*flow = (struct pod_flow){ buf_take(&id), reading->proxy };
+		map_put(&target->flows, str_from_c(flow->id), flow);
+	}
+	buf_fini(&id);
+	if (!flow->is_current)
+		backend_flow_update(&flow->flow, reading->engine, reading->totals,
+		    polled_target_slo_ms(target->owner), clock_mono_ns());
+	flow->is_current = true;
+}
+
+/* The end of a round */
+
+static void
+sums_add_flow(struct round_sums *sums, const struct pod_flow *pod_flow)
+{
+	const struct backend_flow *flow = &pod_flow->flow;
+	const struct backend_totals *totals = &flow->last;
+
+	/* Without its last value, the return of a pod would look like calls that pile up. */
+	sums->in_flight += totals->in_flight + totals->pending;
+	if (!pod_flow->is_current)
+		return;
+	sums->uses_proxy[pod_flow->proxy] = true;
+	sums->arrival_rate += flow->arrival_rate;
+	sums->failure_rate += flow->failure_rate;
+	sums->queued += totals->queued;
+	sums->has_queue |= totals->has_queue;
+	sums->has_rates |= flow->has_rates;
+	sums->has_baseline_only |= !flow->has_rates;
+	sums->has_any_playing |= flow->is_playing;
+	sums->has_any_waiting |= !flow->is_playing;
+	sums->has_responses |= totals->has_responses;
+	sums->unanswered += totals->has_responses ? 0 : totals->begun - totals->in_flight;
+}
+
+/* Sums the flows of the round, and removes those that have ended. */
+static struct round_sums
+flows_collect(struct ingress_target *target)
+{
+	struct round_sums sums = { 0 };
+	int64_t now_ns = clock_mono_ns();
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&target->flows, &i)) != NULL;) {
+		struct pod_flow *flow = entry->data;
+
+		if (now_ns - flow->flow.last_ns > FLOW_KEEP_S * NS_PER_S) {
+			flow_remove(target, flow);
+			continue;
+		}
+		sums_add_flow(&sums, flow);
+		flow->is_current = false;
+	}
+	return sums;
+}
+
+/* Returns a proxy with a pod that may have forwarded uncounted calls of the target, or NULL. */
+static const struct proxy_result *
+find_failed_proxy(const struct round_sums *sums, const struct proxy_result *results, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (results[i].cause != NULL && (sums->uses_proxy[i] || results[i].n_scraped == 0))
+			return &results[i];
+	return NULL;
+}
+
+static void
+describe_failure(const struct proxy_result *result, struct buf *out)
+{
+	if (result->n_failed != 0)
+		buf_printf(out, "%u of %u pods of ", result->n_failed,
+		    result->n_failed + result->n_scraped);
+	buf_printf(out, "the ingress proxy in %s cannot be scraped: %s", result->config->namespace,
+	    result->cause);
+}
+
+static void
+describe_absence(const char *backend, const struct proxy_result *results, size_t n, struct buf *out)
+{
+	if (n == 0) {
+		buf_add_c(out, "no ingress proxy is configured; see the chart's ingressProxies");
+		return;
+	}
+	buf_printf(out, "no ingress proxy has a back end for %s", backend);
+	for (size_t i = 0; i < n; i++) {
+		if (results[i].n_scraped != 0)
+			continue;
+		buf_printf(out, "; no ready pod in %s matches %s", results[i].config->namespace,
+		    results[i].config->selector);
+		return;
+	}
+}
+
+/* Returns the first entry of ingress_backends that the round has not found, or NULL. */
+static const char *
+take_absent_backend(struct ingress_target *target)
+{
+	const char *absent = NULL;
+
+	for (size_t i = 0; i < target->backends.n; i++) {
+		struct wanted_backend *backend = &target->backends.items[i];
+
+		if (!backend->is_found && absent == NULL)
+			absent = backend->name;
+		backend->is_found = false;
+	}
+	return absent;
+}
+
+/* `fault` is empty if the round had none. */
+static void
+error_update(struct ingress_target *target, struct buf *fault)
+{
+	int64_t now_ns = clock_mono_ns();
+	const char *text = "";
+
+	if (fault->len == 0)
+		target->failing_ns = 0;
+	else if (target->failing_ns == 0)
+		target->failing_ns = now_ns;
+	else if (now_ns - target->failing_ns >= ERROR_DELAY_S * NS_PER_S)
+		text = buf_cstr(fault);
+	if (strncmp(text, target->error == NULL ? "" : target->error, SAMPLE_ERROR_MAX) == 0)
+		return;
+	mem_free(target->error);
+	target->error = text[0] == '\0' ? NULL : sample_error_new(text);
+	polled_target_mark_unsent(target->owner);
+}
+
+static uint64_t
+whole_count(double n)
+{
+	return (uint64_t)round(MIN(MAX(n, 0), (double)METRIC_COUNT_MAX));
+}
+
+static void
+arrivals_update(struct ingress_target *target, const struct round_sums *sums)
+{
+	double rate = sums->arrival_rate;
+
+	/* A dip would make the controllers take the next rise for the backlog of a stall. */
+	if (target->is_partial || sums->has_baseline_only)
+		rate = MAX(rate, target->usual_rate);
+	else if (target->usual_rate == 0)
+		target->usual_rate = rate;
+	else
+		target->usual_rate += (rate - target->usual_rate) / USUAL_ROUNDS;
+	target->arrivals = (struct arrival_counts){ 0 };
+	if (!sums->has_rates && (target->error != NULL || target->usual_rate == 0))
+		return;
+	target->arrivals = (struct arrival_counts){ {
+	    [ARRIVAL_COUNTERS] = 1,
+	    [ARRIVAL_FAILURE_COUNTERS] = 1,
+	    [ARRIVAL_QUEUES] = sums->has_queue,
+	    [ARRIVAL_INTERVAL_S] = 1,
+	    [ARRIVAL_ARRIVED] = whole_count(rate),
+	    [ARRIVAL_FAILED] = whole_count(sums->failure_rate),
+	    [ARRIVAL_QUEUED] = whole_count(sums->queued),
+	    [ARRIVAL_ACTIVE] = whole_count(sums->in_flight - sums->queued),
+	} };
+}
+
+void
+ingress_target_end_round(struct ingress_target *target, const struct proxy_result *results,
+    size_t n)
+{
+	struct round_sums sums = flows_collect(target);
+	const struct proxy_result *failed = find_failed_proxy(&sums, results, n);
+	const char *absent = take_absent_backend(target);
+	struct buf fault = { 0 };
+
+	if (failed != NULL)
+		describe_failure(failed, &fault);
+	else if (absent != NULL)
+		describe_absence(absent, results, n, &fault);
+	else if (!sums.has_responses && sums.unanswered >= UNANSWERED_CALLS_MAX)
+		buf_add_c(&fault,
+		    "the ingress proxy counts no HTTP responses, as when it passes TCP or TLS on");
+	error_update(target, &fault);
+	target->is_partial = fault.len != 0;
+	target->is_playing = sums.has_any_playing;
+	buf_fini(&fault);
+	arrivals_update(target, &sums);
+	/* The calls of a pod that has returned are missing until their first durations come. */
+	if (!target->is_partial && !sums.has_any_waiting)
+		target->lost_s = 0;
+	if (target->arrivals.v[ARRIVAL_COUNTERS] != 0)
+		IGNORE_RESULT(polled_target_report(target->owner, METRIC_ENDPOINT_INGRESS,
+		    &(struct metric_update){ .arrivals = target->arrivals }));
+}
+
+/* Each second */
+
+void
+ingress_target_count_calls(struct ingress_target *target)
+{
+	/* The arrivals are repeated, in case the round that replaces them ends too late. */
+	struct update_builder builder = { .update.arrivals = target->arrivals };
+	struct metric_update *update = &builder.update;
+	struct metric_sums sums = { 0 };
+	struct hist latency = { 0 };
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&target->flows, &i)) != NULL;)
+		backend_flow_play(&((struct pod_flow *)entry->data)->flow, &sums, &latency);
+	if (target->is_partial || target->lost_s != 0)
+		target->lost_s = MIN(target->lost_s + 1, (unsigned)WINDOW_MAX_S);
+	if (target->counts_calls && target->is_playing) {
+		update->counts_calls = true;
+		update->sums = sums;
+		update->lost_s = target->lost_s;
+		update->arrivals.v[ARRIVAL_PROMPT] = sums.requests;
+		update->latency = builder.pairs;
+		for (unsigned i = 0; latency.total != 0 && i < HIST_BUCKETS; i++)
+			if (latency.counts[i] != 0)
+				builder.pairs[update->n_latency++] = (struct hist_pair){
+					(uint16_t)i,
+					(uint32_t)whole_count((double)latency.counts[i])
+				};
+	}
+	/* At the limit of keys, the agent reports a problem of its own. */
+	if (update->counts_calls || update->arrivals.v[ARRIVAL_COUNTERS] != 0)
+		IGNORE_RESULT(polled_target_report(target->owner, METRIC_ENDPOINT_INGRESS, update));
+}

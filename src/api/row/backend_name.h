@@ -1,0 +1,34 @@
+/* The names that ingress proxies give to the back ends of Kubernetes Services.
+ *
+ * Contour calls port 80 of the Service `cart` in the namespace `shop` shop_cart_80, so its row in
+ * dialects.def has the template NAMESPACE_SERVICE_PORT. Each word in capitals stands for one DNS
+ * label. The templates separate them by characters that no label has, so a name has only one
+ * reading, and a team cannot choose a name that belongs to another namespace.
+ *
+ * All functions are thread-safe. */
+#pragma once
+
+#include "base/base.h"
+
+#define BACKEND_RULE_INFIX "/rule/"
+
+enum { BACKEND_NAME_MAX = 253 }; /* Bytes of an entry of ingress_backends, as of a route's name. */
+
+struct backend_name {
+	struct str namespace;
+	struct str name; /* The word SERVICE or ROUTE. */
+	struct str rule; /* The word INDEX; empty if the template has none. */
+};
+
+/* Returns true if `text` is a valid entry of a target's ingress_backends: NAME, or
+ * NAME/rule/INDEX. */
+bool backend_name_is_valid(struct str text);
+
+/* Reads a proxy's name of a back end by the first of the NULL-terminated `templates` that fits.
+ * Returns false if none does. The result borrows from `text`. */
+bool backend_name_parse(const char *const *templates, struct str text, struct backend_name *ret);
+
+/* Appends a regular expression for what the `templates` yield with one of the `namespaces` and one
+ * of the `names`. Both are alternatives such as "shop|blog", or NULL for any. */
+void backend_name_add_regex(const char *const *templates, const char *namespaces, const char *names,
+    struct buf *out);

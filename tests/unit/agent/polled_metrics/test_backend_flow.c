@@ -1,0 +1,262 @@
+/* Tests how the statistics of an ingress proxy become the calls of a back end. */
+#include <math.h>
+
+#include "agent/polled_metrics/backend_flow.h"
+#include "api/row/backend_name.h"
+#include "unit/harness.h"
+
+static const struct ingress_dialect *
+dialect(const char *kind)
+{
+	const struct ingress_dialect *row = ingress_dialects;
+
+	while (strcmp(row->kind, kind) != 0)
+		row++;
+	return row;
+}
+
+/* Names */
+
+/* Checks that a name is read as "NAMESPACE NAME RULE", or as "" if it must not be read. */
+static void
+check_name(const char *kind, const char *text, const char *expected)
+{
+	struct backend_name name;
+	struct buf found = { 0 };
+
+	if (backend_name_parse(dialect(kind)->backend_names, str_from_c(text), &name))
+		buf_printf(&found, STR_FMT " " STR_FMT " " STR_FMT, STR_ARG(name.namespace),
+		    STR_ARG(name.name), STR_ARG(name.rule));
+	assert_string_equal(buf_cstr(&found), expected);
+	buf_fini(&found);
+}
+
+TEST(each_kind_reads_its_names)
+{
+	check_name("envoy", "shop_cart_80", "shop cart ");
+	check_name("contour", "my-shop_cart-v2_8080", "my-shop cart-v2 ");
+	check_name("envoy-gateway", "httproute/shop/store/rule/12", "shop store 12");
+	check_name("envoy-gateway", "grpcroute/shop/pay/rule/0", "shop pay 0");
+	check_name("istio", "outbound|80||cart.shop.svc.cluster.local", "shop cart ");
+	check_name("istio", "outbound|80|v2|cart.shop.svc.cluster.local", "shop cart ");
+	check_name("haproxy-ingress", "shop_cart_http", "shop cart ");
+	check_name("haproxy-kubernetes-ingress", "shop_svc_cart_http", "shop cart ");
+	check_name("haproxy-kubernetes-ingress", "shop_svc_http", "shop svc ");
+}
+
+TEST(name_that_only_resembles_a_template_belongs_to_no_namespace)
+{
+	check_name("haproxy-kubernetes-ingress", "ing_shop_cart_80", "");
+	check_name("haproxy-ingress", "_default_backend", "");
+	check_name("contour", "shop_cart", "");
+	check_name("envoy-gateway", "httproute/shop/store/rule/0-mirror/x", "");
+	check_name("istio", "outbound|80||cart.shop.svc.cluster.local.evil.example", "");
+	check_name("istio", "inbound|80||", "");
+}
+
+TEST(entry_of_a_spec_cannot_leave_its_namespace_or_change_the_filter)
+{
+	static const char *const bad[] = { "", "blog/cart", "../cart", "a|b", ".*", "a_b",
+		"a/rule/", "a/rule/x", "Cart" };
+
+	assert_true(backend_name_is_valid(STR("cart-v2")));
+	assert_true(backend_name_is_valid(STR("store/rule/10")));
+	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
+		assert_false(backend_name_is_valid(str_from_c(bad[i])));
+}
+
+/* Responses */
+
+static bool
+is_of_shop(void *arg, struct str name)
+{
+	UNUSED(arg);
+	return str_find(name, STR("shop"), 0) >= 0;
+}
+
+TEST(istio_has_its_own_labels_and_other_back_ends_are_skipped)
+{
+#define CART "cluster_name=\"outbound|80||cart.shop.svc.cluster.local\""
+	static const char text[] = "envoy_cluster_upstream_rq{response_code_class=\"2xx\"," CART
+				   "} 70\n"
+				   "envoy_cluster_upstream_rq{response_code_class=\"5xx\"," CART
+				   "} 5\n"
+				   "envoy_cluster_upstream_rq{response_code=\"200\"," CART "} 70\n"
+				   "envoy_cluster_upstream_rq_total{" CART "} 77\n"
+				   "envoy_cluster_upstream_rq_total{cluster_name=\"xds-grpc\"} 9\n"
+				   "envoy_cluster_upstream_rq_timeout{" CART "} 3\n"
+				   "envoy_cluster_upstream_cx_none_healthy{" CART "} 2\n"
+				   "envoy_cluster_upstream_rq_active{" CART "} NaN\n"
+				   "envoy_cluster_upstream_rq_time_count{" CART "} 72";
+#undef CART
+	struct arena *arena = arena_new();
+	const struct backend_totals *totals;
+	struct map backends = { 0 };
+
+	backend_totals_parse(arena, str_from_c(text), dialect("istio")->engine, is_of_shop, NULL,
+	    &backends);
+	assert_int_equal(backends.n, 1);
+	totals = map_get(&backends, STR("outbound|80||cart.shop.svc.cluster.local"));
+	assert_int_equal(totals->begun, 79);
+	assert_int_equal(totals->successes, 70);
+	assert_int_equal(totals->failures, 5);
+	assert_int_equal(totals->in_flight, 0);
+	assert_int_equal(totals->durations.value, 72);
+	backend_totals_fini(&backends);
+	arena_free(arena);
+}
+
+/* Flows */
+
+struct proxy { /* A model of one back end at a proxy, and what the agent makes of it. */
+	const struct proxy_engine *engine;
+	struct backend_totals totals;
+	double cheap, costly; /* The ended calls of 1 ms and of 400 ms, before the flush. */
+	struct bucket buckets[3];
+	int64_t second;
+	struct backend_flow flow;
+	struct metric_sums sums; /* Of the last second. */
+	double work_s; /* Its calls times the mean duration of the latest ones that had one. */
+	double mean_s;
+};
+
+/* Scrapes the proxy after one more second. Envoy flushes its histogram at every fifth. */
+static void
+scrape(struct proxy *p)
+{
+	struct series_totals *durations = &p->totals.durations;
+	struct hist latency = { 0 };
+
+	if (++p->second % 5 == 0) {
+		p->buckets[0] = (struct bucket){ 2, p->cheap };
+		p->buckets[1] = (struct bucket){ 500, p->cheap + p->costly };
+		p->buckets[2] = (struct bucket){ INFINITY, p->cheap + p->costly };
+		*durations = (struct series_totals){ .value = p->cheap + p->costly,
+			.sum = p->cheap + 400 * p->costly,
+			.unit_factor = 1e-3,
+			.buckets = { p->buckets, ARRAY_LEN(p->buckets) } };
+	}
+	backend_flow_update(&p->flow, p->engine, &p->totals, 0, p->second * NS_PER_S);
+	p->sums = (struct metric_sums){ 0 };
+	backend_flow_play(&p->flow, &p->sums, &latency);
+	p->mean_s = latency.total == 0 ? p->mean_s : hist_mean(&latency) / 1e6;
+	p->work_s = (double)p->sums.requests * p->mean_s;
+}
+
+static void
+serve(struct proxy *p, double costly, double cheap)
+{
+	p->totals.begun += costly + cheap;
+	p->totals.successes += costly + cheap;
+	p->costly += costly;
+	p->cheap += cheap;
+	scrape(p);
+}
+
+static void
+warm_up(struct proxy *p, const char *kind, int seconds)
+{
+	*p = (struct proxy){ dialect(kind)->engine, { .in_flight = 4 } };
+	for (int i = 0; i < seconds; i++)
+		serve(p, 10, 0);
+}
+
+TEST(flood_is_never_priced_at_the_duration_of_earlier_calls)
+{
+	for (int phase = 0; phase < 5; phase++) {
+		struct proxy p;
+
+		warm_up(&p, "envoy", 20 + phase);
+		for (int i = 0; i < 40; i++) {
+			serve(&p, 10, i < 20 ? 1000 : 0);
+			assert_int_equal(p.flow.arrival_rate, i < 20 ? 1010 : 10);
+			assert_true(p.work_s > 2 && p.work_s < 8); /* The truth is 4 or 5. */
+		}
+		assert_int_equal(p.sums.requests, 10);
+		backend_flow_fini(&p.flow);
+	}
+}
+
+TEST(first_batch_gives_the_full_rate)
+{
+	struct proxy p = { dialect("envoy")->engine, .second = 2, .costly = 20 };
+
+	while (!p.flow.is_playing)
+		serve(&p, 10, 0);
+	for (int i = 0; i < 20; i++, serve(&p, 10, 0))
+		assert_int_equal(p.sums.requests, 10);
+	backend_flow_fini(&p.flow);
+}
+
+TEST(calls_whose_clients_give_up_after_a_wait_are_failures)
+{
+	struct proxy p;
+
+	warm_up(&p, "envoy", 20);
+	for (int i = 0; i < 20; i++) {
+		p.totals.begun += 30;
+		p.totals.in_flight += i < 5 ? 30 : 0;
+		scrape(&p);
+		assert_int_equal(p.flow.arrival_rate, 30);
+	}
+	assert_int_equal(p.sums.requests, 30);
+	assert_int_equal(p.sums.errors, 30);
+	backend_flow_fini(&p.flow);
+}
+
+TEST(requests_that_are_dropped_at_once_are_no_calls)
+{
+	static const char *const kinds[] = { "envoy", "haproxy" };
+
+	for (size_t k = 0; k < ARRAY_LEN(kinds); k++) {
+		struct proxy p;
+
+		warm_up(&p, kinds[k], 20);
+		for (int i = 0; i < 10; i++) {
+			p.totals.begun += 100;
+			p.totals.abandoned += p.engine->omits_canceled_calls ? 0 : 100;
+			serve(&p, 10, 0);
+		}
+		assert_int_equal(p.flow.arrival_rate, 10);
+		assert_int_equal(p.sums.requests, 10);
+		assert_int_equal(p.sums.errors, 0);
+		backend_flow_fini(&p.flow);
+	}
+}
+
+TEST(end_of_streams_is_no_failure)
+{
+	struct proxy p;
+
+	warm_up(&p, "envoy", 20);
+	for (int i = 0; i < 20; i++) {
+		p.totals.begun += i < 10 ? 50 : 0;
+		p.totals.successes += i < 10 ? 50 : 0;
+		p.totals.in_flight += i < 10 ? 50 : -50;
+		serve(&p, 10, 0);
+		assert_int_equal(p.sums.errors, 0);
+		assert_int_equal(p.flow.arrival_rate, i < 10 ? 60 : 10);
+	}
+	backend_flow_fini(&p.flow);
+}
+
+TEST(neither_a_restart_nor_a_pause_is_a_burst)
+{
+	struct backend_totals old;
+	struct proxy p;
+
+	warm_up(&p, "haproxy", 1000);
+	old = p.totals;
+	p.totals = (struct backend_totals){ 0 };
+	serve(&p, 7, 0);
+	assert_int_equal(p.flow.arrival_rate, 7);
+	p.totals = old; /* During a reload, the old process may answer once more. */
+	serve(&p, 10, 0);
+	assert_false(p.flow.has_rates);
+	p.second += 30;
+	serve(&p, 300, 0);
+	assert_int_equal(p.sums.requests, 0);
+	serve(&p, 10, 0);
+	assert_int_equal(p.sums.requests, 10);
+	backend_flow_fini(&p.flow);
+}

@@ -1,0 +1,170 @@
+/* Tests how the calls at a cluster's ingress combine with those that a service reports itself. */
+#include "unit/metrics/window/fixture.h"
+
+enum { BEGIN = 1000000, STEADY = BEGIN + 120 };
+
+static void
+watch(struct window_store *store, const char *reader)
+{
+	window_store_watch_begin(store);
+	window_store_watch(store,
+	    &(struct window_watch){ .key = TARGET,
+		.windows_s = { 60 },
+		.n_windows = 1,
+		.has_ingress = reader != NULL,
+		.scraper = str_from_c(reader == NULL ? "a" : reader) });
+	window_store_watch_end(store);
+}
+
+static struct window_store *
+watched(const char *reader)
+{
+	struct window_store *store = window_store_new();
+
+	watch(store, reader);
+	return store;
+}
+
+static void
+send_bucket(struct window_store *store, const char *agent, struct metric_bucket bucket,
+    int64_t at_s)
+{
+	bucket.key = TARGET;
+	bucket.start_s = at_s;
+	assert_int_equal(send_report(store,
+			     &(struct report_spec){ agent, 1, (uint64_t)at_s, .bucket = bucket },
+			     at_s + 1),
+	    WINDOW_ACCEPTED);
+}
+
+static void
+ingress(struct window_store *store, const char *agent, uint64_t calls, int64_t at_s)
+{
+	send_bucket(store, agent,
+	    (struct metric_bucket){ .endpoint = STR(METRIC_ENDPOINT_INGRESS),
+		.calls = METRIC_CALLS_SAMPLED,
+		.sums.requests = calls,
+		.arrivals.v = { [ARRIVAL_COUNTERS] = 1, [ARRIVAL_ARRIVED] = calls } },
+	    at_s);
+}
+
+/* Middleware reports the ended `calls`, and `gained` more calls in flight. */
+static void
+middleware(struct window_store *store, uint64_t calls, uint64_t gained, int64_t at_s)
+{
+	send_bucket(store, "node",
+	    (struct metric_bucket){ .sums.requests = calls,
+		.arrivals.v = { [ARRIVAL_GAUGES] = 1, [ARRIVAL_GAINED] = gained } },
+	    at_s);
+}
+
+/* Returns a store with 20 calls per second through the ingress, and 30 that bypass it. */
+static struct window_store *
+with_bypass(void)
+{
+	struct window_store *store = watched("a");
+
+	for (int64_t s = BEGIN; s < STEADY; s++) {
+		ingress(store, "a", 20, s);
+		middleware(store, 50, 0, s);
+	}
+	return store;
+}
+
+static double
+rate(struct window_store *store, int64_t at_s)
+{
+	return window_request_rate(read_window(store, TARGET, 60, at_s), true);
+}
+
+static double
+surge_rate(struct window_store *store, int64_t at_s)
+{
+	struct window_surge surge;
+
+	return window_store_surge(store, TARGET, at_s, &surge) && !surge.may_be_backlog ?
+	    surge.arrival_rate :
+	    0;
+}
+
+TEST(own_calls_replace_those_of_the_ingress)
+{
+	struct window_store *store = with_bypass();
+
+	assert_int_equal(rate(store, STEADY), 50);
+	assert_int_equal(window_store_arrivals(store, TARGET, STEADY).recent_rate, 50);
+	assert_int_equal(surge_rate(store, STEADY), 0);
+	window_store_free(store);
+}
+
+TEST(ingress_does_not_stand_in_for_own_calls_that_have_just_stopped)
+{
+	struct window_store *store = with_bypass();
+
+	for (int64_t s = STEADY; s < STEADY + 100; s++)
+		ingress(store, "a", 20, s);
+	assert_int_not_equal(read_window(store, TARGET, 60, STEADY + 100)->calls,
+	    WINDOW_CALLS_KNOWN);
+	window_store_free(store);
+}
+
+TEST(surge_at_the_ingress_includes_the_calls_that_bypass_it)
+{
+	struct window_store *store = with_bypass();
+
+	for (int64_t s = STEADY; s < STEADY + 2; s++) {
+		ingress(store, "a", 60, s);
+		middleware(store, 50, 0, s);
+	}
+	assert_int_equal(surge_rate(store, STEADY + 2), 90);
+	window_store_free(store);
+}
+
+TEST(surge_of_the_calls_that_bypass_the_ingress_is_seen)
+{
+	struct window_store *store = with_bypass();
+
+	for (int64_t s = STEADY; s < STEADY + 2; s++) {
+		ingress(store, "a", 20, s);
+		middleware(store, 70, 80, s);
+	}
+	assert_int_equal(surge_rate(store, STEADY + 2), 150);
+	window_store_free(store);
+}
+
+TEST(only_the_actuator_reads_the_ingress_and_only_for_a_target_that_asks)
+{
+	struct window_store *store = watched("a");
+
+	for (int64_t s = BEGIN; s < STEADY + 100; s++) {
+		if (s == STEADY)
+			watch(store, NULL);
+		ingress(store, "a", 20, s);
+		ingress(store, "intruder", 900, s);
+		if (s == STEADY - 1)
+			assert_int_equal(rate(store, STEADY), 20);
+	}
+	assert_int_equal(read_window(store, TARGET, 60, STEADY + 100)->sums.requests, 0);
+	assert_int_equal(window_store_arrivals(store, TARGET, STEADY + 100).source,
+	    ARRIVALS_FROM_ENDED_CALLS);
+	window_store_free(store);
+}
+
+TEST(standby_replaces_the_lost_reader_of_the_ingress)
+{
+	for (int has_own = 0; has_own < 2; has_own++) {
+		struct window_store *store = watched("a");
+
+		for (int64_t s = BEGIN; s < STEADY + 40; s++) {
+			if (has_own)
+				middleware(store, 20, 0, s);
+			if (s == STEADY + 20)
+				watch(store, "b");
+			if (s < STEADY || s >= STEADY + 20)
+				ingress(store, s < STEADY ? "a" : "b", 20, s);
+		}
+		assert_true(read_window(store, TARGET, 60, STEADY + 40)->coverage == 1);
+		assert_int_equal(rate(store, STEADY + 40), 20);
+		window_store_free(store);
+	}
+}
