@@ -260,21 +260,22 @@ call_time_s(const struct series *series, int64_t from_s, int64_t to_s)
 }
 
 /* Returns the growth of the calls that proxies hold, or of those that middleware has in flight.
- * Both may be the same calls, so they are not added. */
+ * Both may be the same calls, so they are not added. The calls that bypass the proxies wait for the
+ * same workers, so the proxies see only their `proxy_share` of the growth. */
 static double
-piled_up_between(const struct series *series, int64_t from_s, int64_t to_s)
+piled_up_between(const struct series *series, int64_t from_s, int64_t to_s, double proxy_share)
 {
 	struct arrival_counts all = counts_between(series, from_s, to_s);
 	struct arrival_counts before = counts_between(series, from_s - 1, from_s);
 	struct arrival_counts last = counts_between(series, to_s - 1, to_s);
 	double in_flight = (double)all.v[ARRIVAL_GAINED] - (double)all.v[ARRIVAL_LOST];
+	double at_proxies = (double)(last.v[ARRIVAL_QUEUED] + last.v[ARRIVAL_ACTIVE]) -
+	    (double)(before.v[ARRIVAL_QUEUED] + before.v[ARRIVAL_ACTIVE]);
 
 	/* The calls of a proxy whose earlier scrape is missing need not be new. */
 	if (before.v[ARRIVAL_COUNTERS] < last.v[ARRIVAL_COUNTERS])
 		return in_flight;
-	return fmax(in_flight,
-	    (double)(last.v[ARRIVAL_QUEUED] + last.v[ARRIVAL_ACTIVE]) -
-		(double)(before.v[ARRIVAL_QUEUED] + before.v[ARRIVAL_ACTIVE]));
+	return fmax(in_flight, at_proxies / proxy_share);
 }
 
 /* Returns true if calls have recently waited at a proxy. Otherwise, that proxy may have no limit,
@@ -304,7 +305,7 @@ usual_latency_s(const struct series *series, int64_t at_s, double usual)
 }
 
 static struct window_work
-read_work(const struct series *series, int64_t at_s, double usual)
+read_work(const struct series *series, int64_t at_s, double usual, double proxy_share)
 {
 	int64_t from_s = at_s - TESTED_S;
 
@@ -314,7 +315,7 @@ read_work(const struct series *series, int64_t at_s, double usual)
 		.includes_wait = service_time_s(series, from_s, at_s) == 0 ||
 		    !has_queued(series, at_s),
 		.usual_latency_s = usual_latency_s(series, at_s, usual),
-		.pile_up_rate = piled_up_between(series, from_s, at_s) / TESTED_S,
+		.pile_up_rate = piled_up_between(series, from_s, at_s, proxy_share) / TESTED_S,
 	};
 }
 
@@ -474,7 +475,7 @@ find_surge(const struct arrival_view *view, struct window_surge *ret)
 	    has_dipped(view) || may_be_batch(view, lower);
 	ret->arrival_rate = fmin(rate + bypass, highest_credible_rate(series, at_s));
 	ret->usual_rate = usual + bypass;
-	ret->work = read_work(series, at_s, ret->usual_rate);
+	ret->work = read_work(series, at_s, ret->usual_rate, rate / (rate + bypass));
 }
 
 void

@@ -215,11 +215,13 @@ TEST(requests_that_are_dropped_at_once_are_no_calls)
 		for (int i = 0; i < 10; i++) {
 			p.totals.begun += 100;
 			p.totals.abandoned += p.engine->omits_canceled_calls ? 0 : 100;
-			serve(&p, 10, 0);
+			/* By chance, more calls are in flight than end in the next second. */
+			p.totals.in_flight = i == 3 ? 9 : 4;
+			serve(&p, i == 4 ? 2 : 10, 0);
+			assert_int_equal(p.sums.errors, 0);
 		}
 		assert_int_equal(p.flow.arrival_rate, 10);
-		assert_int_equal(p.sums.requests, 10);
-		assert_int_equal(p.sums.errors, 0);
+		assert_in_range(p.sums.requests, 8, 10);
 		backend_flow_fini(&p.flow);
 	}
 }

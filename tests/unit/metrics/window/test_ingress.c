@@ -120,6 +120,25 @@ TEST(surge_at_the_ingress_includes_the_calls_that_bypass_it)
 	window_store_free(store);
 }
 
+TEST(calls_that_bypass_the_ingress_pile_up_like_the_others)
+{
+	struct window_store *store = with_bypass();
+	struct window_surge surge;
+
+	for (int64_t s = STEADY; s < STEADY + 2; s++) {
+		send_bucket(store, "a",
+		    (struct metric_bucket){ .endpoint = STR(METRIC_ENDPOINT_INGRESS),
+			.arrivals.v = { [ARRIVAL_COUNTERS] = 1,
+			    [ARRIVAL_ARRIVED] = 60,
+			    [ARRIVAL_ACTIVE] = s == STEADY ? 12 : 24 } },
+		    s);
+		middleware(store, 72, 0, s);
+	}
+	assert_true(window_store_surge(store, TARGET, STEADY + 2, &surge));
+	assert_float_equal(surge.work.pile_up_rate, 18, 0.01);
+	window_store_free(store);
+}
+
 TEST(surge_of_the_calls_that_bypass_the_ingress_is_seen)
 {
 	struct window_store *store = with_bypass();
