@@ -6,6 +6,9 @@ controller:
   config: {scaling-interval: 2s}
   nodeSelector: {kubernetes.io/os: linux}
   extraEnv: [{name: TZ, value: UTC}]
+ingressProxies:
+- {kind: contour, namespace: default, selector: app=envoy}
+- {kind: haproxy, namespace: default, selector: app=haproxy, port: 1936}
 rbac: {namespaces: [shop, team]}
 certificates: {operators: [ann]}
 prometheus:

@@ -15,7 +15,7 @@ from harness import peers
 from harness.fleet import Process, free_port, wait_until, write
 from hpa_states import create_pod
 
-WORKERS, CALL_S, CLIENT_TIMEOUT_S, START_UP_S = 4, 0.5, 5, 2
+WORKERS, CALL_S, CLIENT_TIMEOUT_S, START_UP_S = 4, 1, 5, 2
 NAMESPACE = "ingress"
 addresses = (f"127.0.9.{n}" for n in itertools.count(1))
 
@@ -75,7 +75,14 @@ class ProxyPod(Process):
             argv = [peers.installed("haproxy"), "-db", "-f", config]
         else:
             config = write(proxy.folder, f"{name}.json", envoy_config(*arguments))
-            argv = [peers.peer("envoy"), "--concurrency", "1", "--disable-hot-restart", "-c", config]
+            argv = [
+                peers.peer("envoy"),
+                "--concurrency",
+                "1",
+                "--disable-hot-restart",
+                "-c",
+                config,
+            ]
         super().__init__(name, argv, f"{proxy.folder}/{name}.log")
         self.proxy, self.path = proxy, None
 
@@ -161,7 +168,7 @@ class Service:
         self.sizes, self.ready = [(0, replicas)], 0  # Each requested size, with its time.
         self.pools, self.turns = [], itertools.count()
         self.n_served = self.served_s = self.n_failed = 0
-        self.on_served = lambda seconds: None
+        self.reports_to, self.unreported = None, []  # An agent that gets the durations.
 
     def histogram(self):
         return (
@@ -176,7 +183,7 @@ class Service:
             await asyncio.sleep(seconds)
         self.n_served += 1
         self.served_s += seconds
-        self.on_served(seconds)
+        self.unreported.append(seconds)
 
     async def serve(self, reader, writer):
         with contextlib.closing(writer), contextlib.suppress(OSError, EOFError):
@@ -220,6 +227,12 @@ class Service:
             status = {"replicas": size, "readyReplicas": ready}
             self.plane.patch(f"{self.path}/status", {"status": status})
 
+    def report(self):
+        served, self.unreported = self.unreported, []
+        if self.reports_to and served:
+            rows = [{"target": self.key, "ok": True, "duration_ms": 1000 * s} for s in served]
+            self.reports_to.outcomes(*rows)
+
     async def run(self):
         async with await asyncio.start_server(self.serve, "127.0.0.1", self.port, backlog=1000):
             await asyncio.gather(*map(self.send_calls, ("costly", "cheap", "hang_up", "direct")))
@@ -233,7 +246,9 @@ def running(services):
     async def run_all():
         tasks = [asyncio.create_task(service.run()) for service in services]
         while not stopping.is_set():
-            await asyncio.to_thread(lambda: [service.follow_size() for service in services])
+            for service in services:
+                await asyncio.to_thread(service.follow_size)
+                await asyncio.to_thread(service.report)
             await asyncio.sleep(0.5)
         for task in tasks:
             task.cancel()

@@ -475,11 +475,13 @@ def is_allowed(plane, account, verb, group, resource, namespace, name=""):
 
 def test_roles_are_minimal(installed, plane):
     assert is_allowed(plane, "agent", "patch", "argoproj.io", "rollouts/scale", "shop")
+    assert is_allowed(plane, "agent", "watch", "", "pods", "default")  # It has the ingress proxies.
     for request in [
         ("agent", "get", "", "secrets", "regent", "regent-ca"),
         ("agent", "list", "", "configmaps", "shop"),
         ("agent", "patch", "apps", "deployments", "shop"),
         ("agent", "patch", "", "pods", "shop"),
+        ("agent", "list", "apps", "deployments", "default"),
         ("agent", "patch", "regent.example", "scalingtargets", "shop"),
         ("controller", "list", "", "pods", "regent"),
         ("pki", "get", "", "secrets", "regent", "other"),

@@ -1,0 +1,192 @@
+"""Tests ingress_backends with a real API server, and real Envoys and HAProxys.
+
+A surge needs a minute of traffic before it, so all tests share one site and one set of events.
+Each has its own target, which needs two replicas for its 4 calls per second unless it says so.
+"""
+import contextlib
+import json
+import re
+import tempfile
+import types
+
+import pytest
+from harness.fixtures import running_fleet
+from harness.fleet import FAST_ELECTION, SOURCE, run_regent, wait_until, write
+from ingress_site import NAMESPACE, Proxy, Service, running
+
+CONTROLLERS = "horizontalpodautoscaling"  # The site writes the Deployments' status itself.
+KINDS = {
+    "envoy": "envoy",
+    "haproxy": "haproxy",
+    "replaced": "contour",
+    "unreachable": "envoy",
+    "gateway": "envoy-gateway",
+}
+AT_ONCE = {"settings": {"scale_down": {"stabilization": 0}}}
+
+
+def create_services(plane, proxies):
+    """Returns (service, further fields of its spec) by name."""
+    services = {}
+
+    def add(name, proxy, spec=(), has_histogram=False, namespace="shop", **options):
+        service = Service(plane, namespace, name, proxies[proxy], **{"costly": 4, **options})
+        scrape = {"port": service.port, "metric": "calls_seconds"}
+        own = {"metrics": [{"name": "request_rate", "scrape": scrape}]} if has_histogram else {}
+        services[name] = service, {"ingress_backends": [name], **own, **dict(spec)}
+
+    add("step", "replaced")
+    add("calm", "replaced", AT_ONCE, costly=6, replicas=3)
+    add("flooded", "envoy")
+    add("scraped", "envoy", has_histogram=True, direct=4, replicas=3)
+    add("reporting", "envoy", direct=4, replicas=3)
+    add("spy", "envoy", {"ingress_backends": ["flooded"]}, namespace="blog", costly=0)
+    add("queued", "haproxy", has_histogram=True)
+    add("untimed", "haproxy")
+    add("half-seen", "unreachable", AT_ONCE, costly=12, replicas=5)
+    for rule, rate in enumerate((4, 8)):
+        spec = {"ingress_backends": [f"store/rule/{rule}"]}
+        add(
+            f"rule{rule}", "gateway", spec, backend=f"httproute/shop/store/rule/{rule}", costly=rate
+        )
+    return services
+
+
+@pytest.fixture(scope="module")
+def site(plane):
+    for name in NAMESPACE, "shop", "blog":
+        plane.namespace(name)
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory())
+        proxies = {name: Proxy(plane, folder, name, kind) for name, kind in KINDS.items()}
+        services = create_services(plane, proxies)
+        for proxy in proxies.values():
+            stack.callback(proxy.close)
+            for _ in range(1 if proxy.name == "gateway" else 2):
+                proxy.add_pod()
+        fleet = stack.enter_context(running_fleet(1, *FAST_ELECTION, "--scaling-interval", "5s"))
+        config = {
+            "ingress-proxies": [proxy.entry() for proxy in proxies.values()],
+            "kubernetes-namespaces": ["shop", "blog"],
+        }
+        flags = "--config", write(folder, "agent.yaml", json.dumps(config)), *plane.agent_flags()
+        fleet.agent("kubernetes", "default", *flags, hook=())
+        node = fleet.agent("node", "default", hook=())
+        for service, fields in services.values():
+            spec = {"min": 1, "max": 40, "concurrency": 4, "actuator": {"agent": "kubernetes"}}
+            fleet.regent_json("target", "put", service.key, "-", stdin=json.dumps(spec | fields))
+        site = types.SimpleNamespace(fleet=fleet, proxies=proxies)
+        site.services = {name: service for name, (service, _) in services.items()}
+        site.services["reporting"].reports_to = node
+        stack.enter_context(running(list(site.services.values())))
+        for _ in range(16):
+            fleet.wait_ticks("scale", 1)
+        play_events(site)
+        yield site
+
+
+def play_events(site):
+    services, replaced, unreachable = site.services, *map(
+        site.proxies.get, ("replaced", "unreachable")
+    )
+    site.sizes_before = {name: service.sizes[-1][1] for name, service in services.items()}
+    services["step"].rates["costly"] = services["queued"].rates["costly"] = 24
+    services["flooded"].rates.update(cheap=40, hang_up=20)
+    unreachable.register(unreachable.pods[0], "127.0.8.1")  # It goes on forwarding calls.
+    replaced.delete_pod(replaced.pods[0])
+    replaced.add_pod()
+    site.proxies["haproxy"].add_pod()
+    for _ in range(5):
+        site.fleet.wait_ticks("scale", 1)
+    services["step"].rates.clear()
+    services["queued"].rates.clear()
+    services["flooded"].rates.update(cheap=0, hang_up=0)
+
+
+def decisions(site, name):
+    text = site.fleet.regent("decisions", "--target", site.services[name].key, "--json").out
+    return [(each["desired"], each["reason"]) for each in map(json.loads, text.splitlines())]
+
+
+def explain(site, name):
+    return site.fleet.regent("explain", "target", site.services[name].key, "-v").out
+
+
+def wait_text(site, name, text):
+    wait_until(
+        lambda: text in " ".join(explain(site, name).split()), 60, lambda: explain(site, name)
+    )
+
+
+def request_rate(site, name):
+    now = site.fleet.regent_json("explain", "target", site.services[name].key)["now"]
+    return now["input"]["metrics"].get("request_rate")
+
+
+@pytest.mark.parametrize("name", ["step", "queued"])
+def test_step_is_a_surge_while_pods_of_the_proxy_come_and_go(site, name):
+    made = decisions(site, name)
+    assert any(size >= 5 and "in a surge" in reason for size, reason in made), made
+
+
+def test_replaced_pod_causes_neither_a_surge_nor_a_scale_in(site):
+    made = decisions(site, "calm")
+    assert not any("in a surge" in reason for _, reason in made), made
+    assert min(size for size, _ in made) >= 2, made
+
+
+def test_flood_is_not_priced_as_costly_calls(site):
+    """As costly calls, it would take 16 replicas. Its calls' wait for a worker may add one."""
+    made = decisions(site, "flooded")
+    assert max(size for size, _ in made) <= site.sizes_before["flooded"] + 2, made
+    assert request_rate(site, "flooded") > 10
+
+
+@pytest.mark.parametrize("name", ["scraped", "reporting"])
+def test_each_call_counts_once_whether_it_passes_the_ingress_or_not(site, name):
+    assert 6 < request_rate(site, name) < 10, explain(site, name)
+
+
+def test_rules_of_a_route_are_counted_apart(site):
+    assert 2.5 < request_rate(site, "rule0") < 5.5 and 6 < request_rate(site, "rule1") < 10
+
+
+def test_target_cannot_read_a_back_end_of_another_namespace(site):
+    wait_text(site, "spy", "no ingress proxy has a back end for flooded")
+    assert request_rate(site, "spy") is None
+
+
+def test_haproxy_without_a_histogram_asks_for_one(site):
+    wait_text(site, "untimed", "the proxy reports no durations")
+
+
+def test_pod_that_cannot_be_scraped_keeps_the_size_and_is_reported(site):
+    wait_text(site, "half-seen", "1 of 2 pods of the ingress proxy in ingress cannot be scraped")
+    assert site.services["half-seen"].sizes[-1][1] >= site.sizes_before["half-seen"]
+    status = site.fleet.regent("status").out
+    assert "Metrics of half-seen are missing" in status and "127.0.8.1" not in status, status
+    assert "Metrics of calm" not in status, status
+    proxy = site.proxies["unreachable"]
+    proxy.register(proxy.pods[0], proxy.pods[0].address)
+    wait_until(
+        lambda: "cannot be scraped" not in explain(site, "half-seen"),
+        60,
+        lambda: explain(site, "half-seen"),
+    )
+    assert not any("in a surge" in reason for _, reason in decisions(site, "half-seen"))
+
+
+def test_decisions_replay_exactly(site):
+    replay = site.fleet.regent(
+        "policy", "replay", "--exact", "--region", "default", "--since", "1h"
+    )
+    assert replay.code == 0, replay
+
+
+def test_chart_accepts_the_kinds_that_the_agent_knows():
+    with open(f"{SOURCE}/deploy/helm/regent/values.schema.json", encoding="utf-8") as file:
+        entry = json.load(file)["properties"]["ingressProxies"]["items"]
+    page = run_regent("help", "kubernetes-ingress").out
+    assert entry["properties"]["kind"]["enum"] == re.findall(
+        r"(?m)^  - (\S+)\n +Proxy:", page
+    ), page
