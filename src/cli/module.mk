@@ -102,6 +102,8 @@ regent_SOURCES = \
 	src/cli/doctor/nodes.c \
 	src/cli/doctor/objects.c \
 	src/cli/integrate/integrate.c \
+	src/cli/kubernetes/cluster_reader.c \
+	src/cli/kubernetes/cluster_reader.h \
 	src/cli/kubernetes/crds.c \
 	src/cli/kubernetes/import.c \
 	src/cli/kubernetes/pki_sync.c \
@@ -192,6 +194,8 @@ importer_sources = \
 	src/cli/kubernetes/keda_identity.c \
 	src/cli/kubernetes/keda_rabbitmq.c \
 	src/cli/kubernetes/keda_served.c \
+	src/cli/kubernetes/manifest.c \
+	src/cli/kubernetes/manifest.h \
 	src/cli/kubernetes/source_field.c \
 	src/cli/kubernetes/source_field.h \
 	src/cli/kubernetes/translation.c \

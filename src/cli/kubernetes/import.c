@@ -1,14 +1,10 @@
-/* regent import: reads manifests from files or from a cluster. It reaches a cluster
- * through kubectl, so that every kubeconfig and credential plugin works. */
-#include <stdio.h>
-#include <sys/wait.h>
-
+/* regent import: reads manifests from files or from a cluster. */
 #include "base/name_validation.h"
 #include "cli/client/client.h"
 #include "cli/core/input_file.h"
+#include "cli/kubernetes/cluster_reader.h"
 #include "cli/kubernetes/importer.h"
 
-enum { KUBECTL_OUTPUT_MAX = 256 << 20, SHELL_NOT_FOUND = 127 };
 enum { OUTPUT_RESOURCES, OUTPUT_TARGETS };
 
 struct import_options {
@@ -74,73 +70,29 @@ add_text(void *ctx, const char *name, struct str text)
 	c->read_failed = true;
 }
 
-/* Runs kubectl, which prints its own errors, and appends its output. There is no timeout,
- * because a credential plugin may wait for a sign-in. */
-static enum err
-kubectl_run(const struct import_options *options, const char *arguments, struct buf *out,
-    struct diag *diag)
-{
-	struct buf command = { 0 };
-	char block[BUFSIZ];
-	FILE *output;
-	size_t got;
-	int status;
-
-	buf_printf(&command, "kubectl %s", arguments);
-	shell_flag_add(&command, "kubeconfig", options->kubeconfig);
-	shell_flag_add(&command, "context", options->kube_context);
-	shell_flag_add(&command, "namespace", options->namespace);
-	output = popen(buf_cstr(&command), "r");
-	buf_fini(&command);
-	if (output == NULL)
-		return err_errno(diag, "cannot run kubectl");
-	while (out->len <= KUBECTL_OUTPUT_MAX && (got = fread(block, 1, sizeof(block), output)) > 0)
-		buf_add(out, block, got);
-	status = pclose(output);
-	if (out->len > KUBECTL_OUTPUT_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "`kubectl %s` printed more than %d MiB; import one namespace at a time",
-		    arguments, KUBECTL_OUTPUT_MAX >> 20);
-	if (WIFEXITED(status) && WEXITSTATUS(status) == SHELL_NOT_FOUND)
-		return err_set(diag, ERR_IO,
-		    "cannot read the cluster without kubectl; install it, or pass manifests with "
-		    "--file");
-	return status == 0 ?
-	    OK :
-	    err_set(diag, ERR_IO,
-		"`kubectl %s` failed; check the kubeconfig and your permissions, or pass manifests "
-		"with --file",
-		arguments);
-}
-
 static void
 cluster_read(struct import_ctx *c)
 {
+	const struct cluster_reader reader = { .kubeconfig = c->options->kubeconfig,
+		.context = c->options->kube_context,
+		.namespace = c->options->namespace,
+		.all_namespaces = c->options->all_namespaces,
+		.alternative = ", or pass manifests with --file" };
 	struct arena *arena = c->importer.arena;
-	struct buf served = { 0 }, list = { 0 };
+	const char *served = "", *resource;
 	struct diag diag = { 0 };
-	const char *resource;
+	struct str list;
 
-	/* If an aggregated API is down, kubectl fails but still lists the other resources. */
-	buf_add_byte(&served, '\n');
-	if (kubectl_run(c->options, "api-resources -o name", &served, &diag) != OK &&
-	    served.len == 1)
+	if (cluster_reader_discover(arena, &reader, &served, &diag) != OK)
 		report_error(c, &diag);
 	for (size_t i = 0; (resource = importer_resource(i)) != NULL; i++) {
-		if (strstr(buf_cstr(&served), arena_printf(arena, "\n%s\n", resource)) == NULL)
+		if (!cluster_reader_serves(served, resource))
 			continue;
-		if (kubectl_run(c->options,
-			arena_printf(arena, "get %s -o json%s", resource,
-			    c->options->all_namespaces ? " --all-namespaces" : ""),
-			&list, &diag) == OK)
-			add_text(c, resource,
-			    str_from(arena_memdup(arena, list.data, list.len), list.len));
+		if (cluster_reader_list(arena, &reader, resource, &list, &diag) == OK)
+			add_text(c, resource, list);
 		else if (strcmp(resource, IMPORTER_AUTHENTICATIONS) != 0)
 			report_error(c, &diag);
-		buf_clear(&list);
 	}
-	buf_fini(&served);
-	buf_fini(&list);
 }
 
 static enum exit_code

@@ -3,6 +3,7 @@
 #include "cli/kubernetes/importer.h"
 
 #include "api/row/metric_entry.h"
+#include "cli/kubernetes/manifest.h"
 #include "cli/kubernetes/translation.h"
 #include "cli/kubernetes/yaml_output.h"
 #include "decision/pipeline/pipeline.h"
@@ -61,11 +62,11 @@ static const struct source_kind {
 };
 
 static const struct result_kind {
-	const char *kind, *section;
+	const char *section;
 	enum row_object row;
 } result_kinds[] = {
-	[CUSTOM_RESOURCE_TARGET] = { "ScalingTarget", "targets", ROW_TARGET },
-	[CUSTOM_RESOURCE_CIRCUIT] = { "Circuit", "circuits", ROW_CIRCUIT },
+	[CUSTOM_RESOURCE_TARGET] = { "targets", ROW_TARGET },
+	[CUSTOM_RESOURCE_CIRCUIT] = { "circuits", ROW_CIRCUIT },
 };
 
 struct run {
@@ -209,19 +210,13 @@ resource_build(struct run *run, struct item *item)
 		    value_array(t->schedule.items, t->schedule.n));
 	if (run->importer->as_targets && value_defined(item->labels))
 		translation_set(t, "labels", item->labels);
-	item->resource = OBJECT(arena,
-	    { "apiVersion", value_string_c(CUSTOM_RESOURCE_API_VERSION) },
-	    { "kind", value_string_c(result_kinds[item->kind].kind) },
-	    { "metadata",
-		OBJECT(arena, { "name", value_string_c(resource_name(run, item)) },
-		    { "namespace",
-			item->namespace[0] == '\0' ? VALUE_UNDEF :
-						     value_string_c(item->namespace) },
-		    { "labels", item->labels }) },
-	    { "spec",
-		value_merge(arena,
-		    custom_resource_from_spec(arena, str_from_c(item->namespace), t->spec),
-		    OBJECT(arena, { "scaleTargetRef", t->workload })) });
+	item->resource = manifest_build(arena,
+	    &(struct manifest){ .kind = item->kind,
+		.name = resource_name(run, item),
+		.namespace = item->namespace,
+		.labels = item->labels,
+		.workload = t->workload,
+		.spec = t->spec });
 }
 
 /* Converts the resource as the agent would, and checks it as a controller would. */
