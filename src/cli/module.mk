@@ -172,6 +172,8 @@ regent_SOURCES = \
 	src/cli/setup/plugin_discovery.c \
 	src/cli/setup/plugin_discovery.h \
 	src/cli/setup/pool_metrics.def \
+	src/cli/setup/prometheus_client.c \
+	src/cli/setup/prometheus_client.h \
 	src/cli/setup/queue_exporters.c \
 	src/cli/setup/queue_exporters.h \
 	src/cli/setup/scaffold.c \

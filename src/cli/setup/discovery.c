@@ -11,13 +11,12 @@
 #include "api/row/scaling_spec.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
+#include "cli/setup/prometheus_client.h"
 #include "cli/setup/series_labels.h"
 #include "cli/setup/service_names.h"
 #include "metrics/promql/counter_check.h"
 #include "metrics/promql/promql.h"
-#include "net/http/client.h"
 
-enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
 enum {
 	SLO_MARGIN = 2, /* A proposed SLO is this many times today's latency. */
 	SLO_MIN_MS = 100, /* A garbage collection could violate a lower one. */
@@ -84,63 +83,17 @@ struct candidate {
 
 struct session {
 	struct arena *arena;
-	const char *url;
-	uv_loop_t loop;
-	struct http_client *client;
-	struct http_call_options request;
-	struct http_reply reply; /* the latest, copied into the arena */
-	bool done;
-	bool is_refused; /* the server has rejected the latest query as invalid */
+	struct prometheus_client *client;
 	const char *space; /* the project's namespace */
 	VEC(struct candidate) candidates;
 };
 
 /* Queries */
 
-static void
-on_reply(void *owner, const struct http_reply *reply)
-{
-	struct session *s = owner;
-
-	s->reply = (struct http_reply){ .e = reply->e,
-		.status = reply->status,
-		.text = arena_strdup(s->arena, reply->text),
-		.body = value_str(value_copy(s->arena, value_string(reply->body))) };
-	s->done = true;
-}
-
-/* Runs a query as of `ago_s` seconds ago, and returns the array of its series. */
-static enum err
-query_at(struct session *s, const char *text, int64_t ago_s, struct value *ret, struct diag *diag)
-{
-	char reason[PROMQL_REASON_MAX];
-	struct buf url = { 0 };
-	enum err e;
-
-	s->done = s->is_refused = false;
-	promql_url(s->url, str_from_c(text), clock_wall_ns() - ago_s * NS_PER_S, &url);
-	promql_set_request(&url, &s->request);
-	e = http_call(s->client, &s->request, NULL, diag);
-	buf_fini(&url);
-	while (e == OK && !s->done)
-		uv_run(&s->loop, UV_RUN_ONCE);
-	if (e != OK)
-		return e;
-	if (s->reply.e != OK)
-		return err_set(diag, ERR_IO, "%s", s->reply.text);
-	if (s->reply.status == 401 || s->reply.status == 403)
-		return err_set(diag, ERR_IO,
-		    "HTTP status %u: pass credentials with --prometheus 'URL headers=FILE'",
-		    s->reply.status);
-	s->is_refused = s->reply.status == 400 || s->reply.status == 422;
-	*ret = promql_read_vector(s->arena, s->reply.status, s->reply.body, reason);
-	return value_defined(*ret) ? OK : err_set(diag, ERR_IO, "%s", reason);
-}
-
 static enum err
 query_series(struct session *s, const char *text, struct value *ret, struct diag *diag)
 {
-	return query_at(s, text, 0, ret, diag);
+	return prometheus_client_query(s->client, text, 0, ret, diag);
 }
 
 /* Returns the value of one series of a result, or NAN. */
@@ -611,8 +564,8 @@ read_calls(struct session *s, const struct call_source *source, int64_t ago_s,
     const struct call_rates **ret, struct diag *diag)
 {
 	struct value series = VALUE_UNDEF;
-	enum err e = query_at(s, call_query(s->arena, source, CALL_QUERY_LATENCIES), ago_s, &series,
-	    diag);
+	enum err e = prometheus_client_query(s->client,
+	    call_query(s->arena, source, CALL_QUERY_LATENCIES), ago_s, &series, diag);
 
 	*ret = call_rates_read(s->arena, source, series);
 	return e;
@@ -858,7 +811,7 @@ measure(struct session *s, struct candidate *c, struct diag *diag)
 		service->per_process_library = NULL; /* The target does not read its counters. */
 	if (e == OK)
 		e = read_present(s, call_source_new(arena, &h, dialect), service, diag);
-	if (e == OK || !s->is_refused)
+	if (e == OK || !prometheus_client_is_refused(s->client))
 		return e;
 	/* One service with an unusual name must not keep the others from getting targets. */
 	service->error = arena_strndup(arena, diag->text, strcspn(diag->text, "\r\n"));
@@ -952,27 +905,17 @@ enum err
 discover_services(struct arena *arena, const struct discovery_source *source,
     struct plugin_proposals *resources, struct services *ret, struct diag *diag)
 {
-	struct session s = { .arena = arena, .url = source->url, .space = resources->space };
-	struct http_access access;
-	enum err e = http_service_read(str_from_c(source->description), HTTP_SERVICE_DIRECT, arena,
-	    &access, diag);
+	struct session s = { .arena = arena, .space = resources->space };
+	enum err e = prometheus_client_open(arena, source->url, source->description, &s.client,
+	    diag);
 
 	memset(ret, 0, sizeof(*ret));
 	for (size_t i = 0; i < resources->n; i++)
 		add_candidate(&s, resources->items[i].name, NULL)->service.resource =
 		    &resources->items[i];
-	s.request = (struct http_call_options){ .reply_max = RESPONSE_BYTES_MAX,
-		.timeout_ms = QUERY_TIMEOUT_MS,
-		.access = &access,
-		.fn = on_reply,
-		.owner = &s };
-	MUST(uv_loop_init(&s.loop) == 0);
-	s.client = http_client_new(&s.loop);
 	if (e == OK)
 		e = discover(&s, ret, diag);
-	http_client_free(s.client);
-	uv_run(&s.loop, UV_RUN_DEFAULT);
-	uv_loop_close(&s.loop);
+	prometheus_client_close(s.client);
 	redact_urls(diag->text);
 	return e;
 }

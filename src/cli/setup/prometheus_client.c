@@ -1,0 +1,98 @@
+/* Runs a private event loop until each query is answered. */
+#include "cli/setup/prometheus_client.h"
+
+#include "metrics/promql/promql.h"
+#include "net/http/client.h"
+#include "net/http/service.h"
+
+enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
+
+struct prometheus_client {
+	struct arena *arena;
+	const char *url;
+	uv_loop_t loop;
+	struct http_client *http;
+	struct http_access access;
+	struct http_call_options request;
+	struct http_reply reply; /* the latest, copied into the arena */
+	bool done, is_refused;
+};
+
+static void
+on_reply(void *owner, const struct http_reply *reply)
+{
+	struct prometheus_client *c = owner;
+
+	c->reply = (struct http_reply){ .e = reply->e,
+		.status = reply->status,
+		.text = arena_strdup(c->arena, reply->text),
+		.body = value_str(value_copy(c->arena, value_string(reply->body))) };
+	c->done = true;
+}
+
+enum err
+prometheus_client_open(struct arena *arena, const char *url, const char *description,
+    struct prometheus_client **ret_client, struct diag *diag)
+{
+	struct prometheus_client *c = arena_zalloc(arena, sizeof(*c));
+	enum err e = http_service_read(str_from_c(description), HTTP_SERVICE_DIRECT, arena,
+	    &c->access, diag);
+
+	if (e != OK)
+		return e;
+	c->arena = arena;
+	c->url = url;
+	c->request = (struct http_call_options){ .reply_max = RESPONSE_BYTES_MAX,
+		.timeout_ms = QUERY_TIMEOUT_MS,
+		.access = &c->access,
+		.fn = on_reply,
+		.owner = c };
+	MUST(uv_loop_init(&c->loop) == 0);
+	c->http = http_client_new(&c->loop);
+	*ret_client = c;
+	return OK;
+}
+
+void
+prometheus_client_close(struct prometheus_client *client)
+{
+	if (client == NULL)
+		return;
+	http_client_free(client->http);
+	uv_run(&client->loop, UV_RUN_DEFAULT);
+	uv_loop_close(&client->loop);
+}
+
+enum err
+prometheus_client_query(struct prometheus_client *c, const char *text, int64_t ago_s,
+    struct value *ret, struct diag *diag)
+{
+	char reason[PROMQL_REASON_MAX];
+	struct buf url = { 0 };
+	enum err e;
+
+	c->done = c->is_refused = false;
+	promql_url(c->url, str_from_c(text), clock_wall_ns() - ago_s * NS_PER_S, &url);
+	promql_set_request(&url, &c->request);
+	e = http_call(c->http, &c->request, NULL, diag);
+	buf_fini(&url);
+	while (e == OK && !c->done)
+		uv_run(&c->loop, UV_RUN_ONCE);
+	if (e != OK)
+		return e;
+	if (c->reply.e != OK)
+		return err_set(diag, ERR_IO, "%s", c->reply.text);
+	if (c->reply.status == 401 || c->reply.status == 403)
+		return err_set(diag, ERR_IO,
+		    "HTTP status %u: pass credentials with --prometheus 'URL headers=FILE'",
+		    c->reply.status);
+	c->is_refused = c->reply.status == 400 || c->reply.status == 422;
+	*ret = promql_read_vector(c->arena, c->reply.status, c->reply.body, reason);
+	return value_defined(*ret) ? OK : err_set(diag, ERR_IO, "%s", reason);
+}
+
+bool
+prometheus_client_is_refused(const struct prometheus_client *client)
+{
+	return client->is_refused;
+}
