@@ -165,10 +165,16 @@ regent_SOURCES = \
 	src/cli/rollout/summary.h \
 	src/cli/rollout/wait.c \
 	src/cli/rollout/wait.h \
+	src/cli/setup/backend_names.c \
+	src/cli/setup/backend_names.h \
 	src/cli/setup/bootstrap.c \
 	src/cli/setup/discovery.c \
 	src/cli/setup/discovery.h \
+	src/cli/setup/histogram_score.c \
+	src/cli/setup/histogram_score.h \
 	src/cli/setup/init.c \
+	src/cli/setup/inventory.c \
+	src/cli/setup/inventory.h \
 	src/cli/setup/plugin_discovery.c \
 	src/cli/setup/plugin_discovery.h \
 	src/cli/setup/pool_metrics.def \
@@ -234,7 +240,8 @@ cli_templates = src/cli/integrate/envoy.yaml.in src/cli/integrate/haproxy.cfg.in
 	src/cli/integrate/haproxy_body.cfg.in \
 	src/cli/integrate/haproxy_forwarded.cfg.in src/cli/integrate/haproxy_target.cfg.in \
 	src/cli/integrate/nginx.conf.in \
-	src/cli/setup/member.in src/cli/setup/member_install.in src/cli/setup/project.in
+	src/cli/setup/member.in src/cli/setup/member_install.in src/cli/setup/project.in \
+	src/cli/setup/resources.in
 EXTRA_DIST += $(manual_files) $(cli_templates) src/cli/kubernetes/crd_parts.yaml
 
 # The manual shows the agent's schemas even in a build without the agent.

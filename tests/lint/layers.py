@@ -54,8 +54,8 @@ FOLDER_ORDER = {
     "evaluator health notify replay handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
     "envoy sync operator server .",
-    "cli": "core manual client explain setup rego backtest report rollout admin notify "
-    "kubernetes integrate doctor demo .",
+    "cli": "core manual client explain rego backtest report rollout admin notify "
+    "kubernetes setup integrate doctor demo .",
 }
 
 # The folders whose files call each other in one direction only. The comment at the top of each

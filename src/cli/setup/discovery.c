@@ -1,5 +1,6 @@
 /* Joins what is known about each service by its name: a plugin's resource, the scrape job with its
- * own histograms, a proxy's upstream, and the sizes of its pools. Further queries measure it.
+ * own histograms, a proxy's upstream, and the sizes of its pools. Further queries measure it. With
+ * the inventory of a Kubernetes cluster, the join is by workload instead.
  *
  * A proxy's metrics are preferred to the service's own. They include the time in a socket
  * backlog and the calls that time out there, and overload does not delay their scrapes. */
@@ -11,6 +12,8 @@
 #include "api/row/scaling_spec.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
+#include "cli/setup/backend_names.h"
+#include "cli/setup/histogram_score.h"
 #include "cli/setup/prometheus_client.h"
 #include "cli/setup/series_labels.h"
 #include "cli/setup/service_names.h"
@@ -23,7 +26,6 @@ enum {
 	SLO_MAX_MS = 600000,
 };
 enum { USUAL_RANGE_S = 240, USUAL_RANGES = 15 }; /* The usual latency is that of the last hour. */
-enum { LIKELY_SCORE = 13 }; /* Of a name such as http_request_seconds; see score_histogram(). */
 enum { MINOR_FACTOR = 10 }; /* A histogram with this many times fewer calls is a side entrance. */
 
 #define DURATIONS ".*(request|http|rpc|response|latency|duration).*"
@@ -77,7 +79,7 @@ struct candidate {
 	struct service service;
 	const struct job *job; /* NULL if the service exports no histogram. */
 	const struct exporter *proxy; /* NULL if none knows the service. */
-	const char *proxy_matchers;
+	struct upstream upstream;
 	unsigned proxy_rank; /* Of the upstream's name. */
 };
 
@@ -86,6 +88,9 @@ struct session {
 	struct prometheus_client *client;
 	const char *space; /* the project's namespace */
 	VEC(struct candidate) candidates;
+	const struct inventory *inventory; /* This and the next are NULL outside Kubernetes. */
+	const struct backend_names *backend_names;
+	struct services *found;
 };
 
 /* Queries */
@@ -123,6 +128,14 @@ service_label_list(struct arena *arena)
 		buf_printf(&text, "%s%s,exported_%s", i == 0 ? "" : ",", service_labels[i],
 		    service_labels[i]);
 	return buf_move(arena, &text).p;
+}
+
+/* Returns the labels by which match_series() finds a service. */
+static const char *
+series_label_list(const struct session *s)
+{
+	return arena_printf(s->arena, "%s%s", service_label_list(s->arena),
+	    s->inventory != NULL ? "," INVENTORY_POD_LABELS : "");
 }
 
 /* Lists the classic histograms and timers of all services, and their counters by status. */
@@ -229,14 +242,21 @@ static struct candidate *
 match_series(struct session *s, struct value labels)
 {
 	const char *matchers = service_matchers(s->arena, labels);
+	const struct workload *workload = s->inventory != NULL ?
+	    inventory_pod_workload(s->inventory, labels) :
+	    NULL;
 	struct match match = { 0 };
 
 	for (size_t i = 0; i < s->candidates.n; i++) {
 		struct candidate *c = &s->candidates.items[i];
 
-		if (c->job != NULL && strcmp(c->job->matchers, matchers) == 0)
+		if (s->inventory != NULL ?
+			c->service.workload == workload :
+			c->job != NULL && strcmp(c->job->matchers, matchers) == 0)
 			return c;
 	}
+	if (s->inventory != NULL)
+		return NULL;
 	/* The first label is the namespace. */
 	for (size_t i = ARRAY_LEN(service_labels) - 1; i > 0 && match.rank == 0; i--) {
 		const char *name = label_get(s->arena, labels, service_labels[i]);
@@ -257,36 +277,78 @@ add_candidate(struct session *s, const char *name, const char *space)
 	return &vec_last(&s->candidates);
 }
 
+/* Joining by workload */
+
+/* Returns the service of a workload, which is added if it is new. Without a workload, it records
+ * why, and returns NULL. The result is valid until the next call. */
+static struct candidate *
+match_workload(struct session *s, struct workload_match match, const char *metric,
+    const char *matchers)
+{
+	struct candidate *c;
+
+	if (match.workload == NULL) {
+		struct unmatched_metric item = { arena_printf(s->arena, "%s{%s}", metric, matchers),
+			match };
+
+		avec_push(s->arena, &s->found->unmatched, item);
+		return NULL;
+	}
+	for (size_t i = 0; i < s->candidates.n; i++)
+		if (s->candidates.items[i].service.workload == match.workload)
+			return &s->candidates.items[i];
+	c = add_candidate(s, match.workload->name, match.workload->space);
+	c->service.workload = match.workload;
+	return c;
+}
+
+/* A workload that two jobs scrape keeps the one with the likelier histogram. */
+static enum err
+assign_job_to_workload(struct session *s, const struct job *job, struct diag *diag)
+{
+	const struct request_histogram *h = &job->histograms.items[0].selector;
+	struct value series = VALUE_UNDEF;
+	struct candidate *c;
+	enum err e = query_series(s,
+	    arena_printf(s->arena, "count by (%s) (%s or %s)", series_label_list(s),
+		request_histogram_series(s->arena, h, "_count", ""),
+		request_histogram_series(s->arena, h, "", "")),
+	    &series, diag);
+
+	/* If Prometheus refuses the query, only this job has no workload. */
+	if (e != OK && !prometheus_client_is_refused(s->client))
+		return e;
+	c = match_workload(s, inventory_match_series(s->inventory, series), h->name.p,
+	    job->matchers);
+	if (c != NULL && (c->job == NULL || job->score > c->job->score))
+		c->job = job;
+	return OK;
+}
+
+/* A workload can have several upstreams, such as one for each port, whose calls add up. */
+static void
+assign_upstream_to_workload(struct session *s, const struct exporter *proxy,
+    struct upstream upstream)
+{
+	const char *metric = proxy->histogram != NULL ? proxy->histogram : proxy->counter;
+	struct candidate *c = match_workload(s,
+	    backend_names_match(s->backend_names, proxy, &upstream), metric, upstream.matchers);
+
+	if (c != NULL && c->proxy == NULL) {
+		c->proxy = proxy;
+		c->upstream = upstream;
+	} else if (c != NULL &&
+	    (c->proxy != proxy || !upstream_join(s->arena, &c->upstream, &upstream))) {
+		const char *reason = arena_printf(s->arena,
+		    "a target has one histogram, and %s also measures %s/%s", c->proxy->title,
+		    c->service.space, c->service.name);
+
+		match_workload(s, (struct workload_match){ .reason = reason }, metric,
+		    upstream.matchers);
+	}
+}
+
 /* Finding each service's own metrics */
-
-/* A proxy's row matches all of its metrics, and the last row matches any name. */
-static bool
-is_known_library(const struct exporter *exporter)
-{
-	return !exporter->is_proxy && exporter[1].title != NULL;
-}
-
-/* Rates how likely a histogram is to time the service's calls. 0 rules it out. */
-static int
-score_histogram(const char *name, const struct exporter *exporter, bool has_status)
-{
-	static const struct {
-		const char *word;
-		int score;
-	} words[] = { { "http", 4 }, { "rpc", 4 }, { "server", 4 }, { "request", 4 },
-		{ "response", 1 }, { "api", 1 }, { "handl", 1 }, { "latency", 1 } };
-	int score = 0;
-
-	if (exporter->histogram != NULL && strcmp(name, exporter->histogram) != 0)
-		return 0;
-	if (is_known_library(exporter))
-		return LIKELY_SCORE;
-	for (size_t i = 0; i < ARRAY_LEN(words); i++)
-		score += strstr(name, words[i].word) != NULL ? words[i].score : 0;
-	if (score == 0 && !has_status)
-		return 0; /* It times something else, such as a backup. */
-	return MIN(1 + score + (strstr(name, "seconds") != NULL ? 4 : 0), (int)LIKELY_SCORE);
-}
 
 static struct request_histogram
 usual_selector(struct arena *arena, const char *name, const char *matchers)
@@ -427,8 +489,10 @@ find_jobs(struct session *s, struct diag *diag)
 	map_fini(&known);
 	if (jobs.n != 0)
 		qsort(jobs.items, jobs.n, sizeof(*jobs.items), by_matchers);
-	for (size_t i = 0; i < jobs.n; i++)
-		if (jobs.items[i]->histograms.n != 0)
+	for (size_t i = 0; e == OK && i < jobs.n; i++)
+		if (jobs.items[i]->histograms.n != 0 && s->inventory != NULL)
+			e = assign_job_to_workload(s, jobs.items[i], diag);
+		else if (jobs.items[i]->histograms.n != 0)
 			assign_job(s, jobs.items[i]);
 	return e;
 }
@@ -437,7 +501,7 @@ find_jobs(struct session *s, struct diag *diag)
 static enum err
 find_pools(struct session *s, const struct pool *pool, struct diag *diag)
 {
-	const char *labels = service_label_list(s->arena);
+	const char *labels = series_label_list(s);
 	struct value series = VALUE_UNDEF;
 	enum err e = query_series(s,
 	    arena_printf(s->arena, "min by (%s) (%s by (instance,%s) (%s > 0))", labels,
@@ -462,8 +526,7 @@ find_library_users(struct session *s, const struct per_process_library *library,
 {
 	struct value series = VALUE_UNDEF;
 	enum err e = query_series(s,
-	    arena_printf(s->arena, "count by (%s) (%s)", service_label_list(s->arena),
-		library->metric),
+	    arena_printf(s->arena, "count by (%s) (%s)", series_label_list(s), library->metric),
 	    &series, diag);
 
 	for (uint32_t i = 0; i < series.len; i++) {
@@ -485,9 +548,6 @@ assign_upstream(struct session *s, const struct exporter *proxy, struct upstream
 	struct candidate *c;
 	struct match match;
 
-	/* Traefik's dashboard is api@internal, and Caddy counts unknown hosts as _other. */
-	if (str_ends_with(str_from_c(name), STR("@internal")) || strcmp(name, "_other") == 0)
-		return;
 	match = match_name(s, BY_NAME, name, space);
 	if (match.rank == 0)
 		match = match_name(s, BY_JOB_LABEL, name, space);
@@ -500,7 +560,7 @@ assign_upstream(struct session *s, const struct exporter *proxy, struct upstream
 		c = add_candidate(s, service_name_of_upstream(s->arena, name, s->space), space);
 	if (c != NULL && (c->proxy == NULL || (c->proxy == proxy && match.rank > c->proxy_rank))) {
 		c->proxy = proxy;
-		c->proxy_matchers = upstream.matchers;
+		c->upstream = upstream;
 		c->proxy_rank = match.rank;
 	}
 }
@@ -547,11 +607,19 @@ find_upstreams(struct session *s, const struct exporter *proxy, struct diag *dia
 		    wire_get(series.items[i], "metric"));
 		const char *key;
 
-		if (u.name == NULL)
+		/* Traefik's dashboard is api@internal, and Caddy counts unknown hosts as _other. */
+		if (u.name == NULL || str_ends_with(str_from_c(u.name), STR("@internal")) ||
+		    strcmp(u.name, "_other") == 0)
 			continue;
+		if (s->inventory == NULL)
+			upstream_join_gateway_rules(s->arena, &u);
 		key = arena_printf(s->arena, "%s/%s", u.space != NULL ? u.space : "", u.name);
-		if (map_put(&seen, str_from_c(key), s) == NULL)
+		if (map_put(&seen, str_from_c(key), s) != NULL)
+			continue;
+		if (s->inventory == NULL)
 			assign_upstream(s, proxy, u);
+		else if (!u.is_proxy_itself)
+			assign_upstream_to_workload(s, proxy, u);
 	}
 	map_fini(&seen);
 	return e;
@@ -711,7 +779,8 @@ choose_histogram(struct session *s, struct candidate *c, struct histogram *ret, 
 	enum err e = OK;
 
 	if (has_proxy_histogram(c)) {
-		proxied.selector = usual_selector(s->arena, c->proxy->histogram, c->proxy_matchers);
+		proxied.selector = usual_selector(s->arena, c->proxy->histogram,
+		    c->upstream.matchers);
 		e = propose_slo(s, &proxied, diag);
 	}
 	for (size_t i = 0; e == OK && c->job != NULL && i < c->job->histograms.n; i++) {
@@ -741,7 +810,7 @@ choose_counter(struct arena *arena, const struct candidate *c, const struct hist
 		return chosen->rates->lacks_status ? c->job->counter : NULL;
 	if (has_proxy_histogram(c))
 		return NULL;
-	return arena_printf(arena, "%s{%s}", c->proxy->counter, c->proxy_matchers);
+	return arena_printf(arena, "%s{%s}", c->proxy->counter, c->upstream.matchers);
 }
 
 static enum err
@@ -828,30 +897,6 @@ by_queue_matchers(const void *a, const void *b)
 	    ((const struct job_queue *)b)->matchers);
 }
 
-static void
-add_queue(struct arena *arena, const struct queue_exporter *exporter, struct value labels,
-    struct services *ret)
-{
-	struct job_queue queue = { .exporter = exporter,
-		.name = label_get(arena, labels, exporter->name_label),
-		.space = label_get(arena, labels, "namespace") };
-	struct buf text = { 0 };
-
-	if (queue.name == NULL)
-		return; /* RabbitMQ sums over all queues by default. */
-	IGNORE_RESULT(label_match(arena, labels, "namespace", &text));
-	IGNORE_RESULT(label_match(arena, labels, "job", &text));
-	IGNORE_RESULT(label_match(arena, labels, exporter->scope_label, &text));
-	queue.broker_matchers = arena_strdup(arena, buf_cstr(&text));
-	label_add_matcher(&text, exporter->name_label, queue.name);
-	queue.matchers = arena_strdup(arena, buf_cstr(&text));
-	if (ret->n_queues == DISCOVERY_SERVICES_MAX || text.len > QUEUE_MATCHERS_MAX)
-		ret->omitted++;
-	else
-		ret->queues[ret->n_queues++] = queue;
-	buf_fini(&text);
-}
-
 static enum err
 find_queues(struct session *s, const struct queue_exporter *exporter, struct services *ret,
     struct diag *diag)
@@ -863,8 +908,18 @@ find_queues(struct session *s, const struct queue_exporter *exporter, struct ser
 		exporter->scope_label != NULL ? exporter->scope_label : "job", exporter->metric),
 	    &series, diag);
 
-	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
-		add_queue(s->arena, exporter, show_value_at(series.items[i], "metric"), ret);
+	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++) {
+		struct job_queue queue = queue_read(s->arena, exporter,
+		    show_value_at(series.items[i], "metric"));
+
+		if (queue.name == NULL)
+			continue; /* RabbitMQ sums over all queues by default. */
+		if (ret->n_queues == DISCOVERY_SERVICES_MAX ||
+		    strlen(queue.matchers) > QUEUE_MATCHERS_MAX)
+			ret->omitted++;
+		else
+			ret->queues[ret->n_queues++] = queue;
+	}
 	qsort(ret->queues + first, ret->n_queues - first, sizeof(*ret->queues), by_queue_matchers);
 	return e;
 }
@@ -876,7 +931,8 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 
 	for (const struct exporter *x = exporters; e == OK && x->title != NULL; x++)
 		if (x->service_labels != NULL)
-			e = find_upstreams(s, x, diag);
+			e = find_upstreams(s,
+			    s->inventory != NULL ? backend_names_exporter(s->arena, x) : x, diag);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(pools); i++)
 		e = find_pools(s, &pools[i], diag);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(per_process_libraries); i++)
@@ -885,7 +941,7 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 		struct candidate *c = &s->candidates.items[i];
 		bool fits = ret->n < DISCOVERY_SERVICES_MAX &&
 		    (c->job == NULL || strlen(c->job->matchers) < REQUEST_HISTOGRAM_MAX) &&
-		    (c->proxy == NULL || strlen(c->proxy_matchers) < REQUEST_HISTOGRAM_MAX);
+		    (c->proxy == NULL || strlen(c->upstream.matchers) < REQUEST_HISTOGRAM_MAX);
 
 		if (c->job == NULL && !has_proxy_histogram(c))
 			continue;
@@ -905,11 +961,16 @@ enum err
 discover_services(struct arena *arena, const struct discovery_source *source,
     struct plugin_proposals *resources, struct services *ret, struct diag *diag)
 {
-	struct session s = { .arena = arena, .space = resources->space };
+	struct session s = { .arena = arena,
+		.space = resources->space,
+		.inventory = source->inventory,
+		.found = ret };
 	enum err e = prometheus_client_open(arena, source->url, source->description, &s.client,
 	    diag);
 
 	memset(ret, 0, sizeof(*ret));
+	if (s.inventory != NULL)
+		s.backend_names = backend_names_build(arena, s.inventory);
 	for (size_t i = 0; i < resources->n; i++)
 		add_candidate(&s, resources->items[i].name, NULL)->service.resource =
 		    &resources->items[i];

@@ -1,6 +1,7 @@
 /* Finds services and job queues in Prometheus, and joins the services with plugins' resources. */
 #pragma once
 
+#include "cli/setup/inventory.h"
 #include "cli/setup/plugin_discovery.h"
 #include "cli/setup/queue_exporters.h"
 
@@ -12,11 +13,14 @@ enum {
 struct discovery_source {
 	const char *url;
 	const char *description; /* The URL with its options (net/http/service.h). */
+	const struct inventory
+	    *inventory; /* If it is not NULL, each service is a workload of it. */
 };
 
 struct service {
 	const char *name, *space; /* `space` is NULL without the label `namespace`. */
 	struct plugin_proposal *resource; /* NULL if no plugin scales the service. */
+	const struct workload *workload; /* NULL without an inventory. */
 	const char *histogram; /* A selector for the target's spec. */
 	const char *counter; /* The spec's dialect.counter, or NULL. */
 	const char *error; /* Why Prometheus cannot measure the service, or NULL. */
@@ -32,10 +36,17 @@ struct service {
 	const char *pool_metric; /* The source of `concurrency`. */
 };
 
+/* A metric of calls that no service uses, mostly because it belongs to no single workload. */
+struct unmatched_metric {
+	const char *selector;
+	struct workload_match match;
+};
+
 struct services {
 	struct service items[DISCOVERY_SERVICES_MAX];
 	struct job_queue queues[DISCOVERY_SERVICES_MAX];
 	size_t n, n_queues, omitted;
+	VEC(struct unmatched_metric) unmatched;
 };
 
 /* Lists the services that have a histogram, and blocks until the server has responded. The result

@@ -1,4 +1,5 @@
-/* regent init: writes a project, with a target for each service that Prometheus knows. */
+/* regent init: writes a project, with a target for each service that Prometheus knows. For
+ * Kubernetes, it writes a ScalingTarget for each workload instead. */
 #include <ctype.h>
 #include <limits.h>
 #include <math.h>
@@ -9,6 +10,8 @@
 #include "base/name_validation.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
+#include "cli/kubernetes/manifest.h"
+#include "cli/kubernetes/yaml_output.h"
 #include "cli/setup/discovery.h"
 #include "cli/setup/scaffold.h"
 #include "cli/setup/service_names.h"
@@ -20,14 +23,21 @@ enum {
 	INSTANCES_MAX = 25000, /* four times this is the largest valid `max` */
 };
 
+enum { OUTPUT_TARGETS, OUTPUT_RESOURCES };
+
 #define DEFAULT_REGION "local"
+#define DEFAULT_AGENT "node-1"
+#define RESOURCES_FILE "scalingtargets.yaml" /* as in resources.in */
 #define DOCKER_AGENT "172.17.0.1:7420" /* the host, on Docker's default bridge */
 
 struct init_options {
 	const char *region, *space, *agent;
 	const char *prometheus;
 	struct option_list plugins;
+	unsigned output;
 };
+
+static const char *const outputs[] = { "targets", "resources", NULL };
 
 #define AT(field) offsetof(struct init_options, field)
 static const struct option init_table[] = {
@@ -35,12 +45,18 @@ static const struct option init_table[] = {
 	    "Propose a target for each request histogram and job queue on this server", NULL },
 	{ "plugin", 0, OPTION_LIST, AT(plugins), "COMMAND",
 	    "Propose a target for each resource that this plugin can scale", NULL },
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
+	    "Write a project for regent apply, or ScalingTargets for the workloads of "
+	    "kubectl's current cluster",
+	    outputs },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
 	    "Put the objects into this region (default " DEFAULT_REGION ")", NULL },
 	{ "namespace", 'n', OPTION_TEXT, AT(space), "NAME",
-	    "Use this namespace for services that have none (default: the name of DIR)", NULL },
+	    "Use this namespace for services that have none (default: the name of DIR); with -o "
+	    "resources, read only this one",
+	    NULL },
 	{ "agent", 0, OPTION_TEXT, AT(agent), "ID",
-	    "Let this agent scale the targets (default node-1)", NULL },
+	    "Let this agent scale the targets (default " DEFAULT_AGENT ")", NULL },
 	{ 0 },
 };
 #undef AT
@@ -53,14 +69,17 @@ struct project {
 	const char *compose_name; /* its name in Docker's DNS, if it is a Compose service */
 	struct map keys;
 	struct plugin_proposals *proposals;
+	struct inventory *inventory; /* NULL unless ScalingTargets are written */
 	struct buf targets, circuits, config, report;
 	struct buf pools; /* commented entries for the workers of queues */
 	bool has_joined; /* a plugin's resource has a histogram */
 	bool lacks_actuator; /* no plugin scales one of the targets */
 	bool lacks_concurrency; /* a target needs the user to state it */
+	bool is_on_kubernetes; /* the labels of a service suggest it */
 };
 
 #define RATE_GOAL "metrics: [{name: request_rate, per_replica: %g}]"
+#define CONCURRENCY_LINE "#concurrency: NUMBER # Set this; see the end of the file.\n"
 #define CONCURRENCY_HELP \
 	"`concurrency` is the number of calls that one replica serves at once. Without it, a\n" \
 	"target keeps its size unless it is overloaded. Take the smallest limit that applies:\n" \
@@ -97,9 +116,9 @@ to_name(struct arena *arena, const char *text)
 
 /* Returns a name that no other target under `prefix` has. */
 static const char *
-claim_name(struct project *p, const char *prefix, const char *text)
+claim_unique(struct project *p, const char *prefix, const char *base)
 {
-	const char *base = to_name(p->arena, text), *name = base;
+	const char *name = base;
 
 	for (unsigned n = 2;
 	     map_put(&p->keys, str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) !=
@@ -107,6 +126,12 @@ claim_name(struct project *p, const char *prefix, const char *text)
 	     n++)
 		name = arena_printf(p->arena, "%s-%u", base, n);
 	return name;
+}
+
+static const char *
+claim_name(struct project *p, const char *prefix, const char *text)
+{
+	return claim_unique(p, prefix, to_name(p->arena, text));
 }
 
 static bool
@@ -143,10 +168,22 @@ format_capacity(const struct service *service, struct buf *out)
 		buf_printf(out, "    concurrency: %u # from %s\n", service->concurrency,
 		    service->pool_metric);
 	} else if (!has_goal(service)) {
-		buf_add_c(out, "    #concurrency: NUMBER # Set this; see the end of the file.\n");
+		buf_add_c(out, "    " CONCURRENCY_LINE);
 		if (rate > 0)
 			buf_printf(out, "    #" RATE_GOAL " # Or this, for one worker.\n", rate);
 	}
+}
+
+struct size_bounds {
+	unsigned min, max;
+};
+
+static struct size_bounds
+propose_bounds(double replicas)
+{
+	unsigned n = (unsigned)MIN(MAX(replicas, 1.0), (double)INSTANCES_MAX);
+
+	return (struct size_bounds){ MIN(n, 2u), MAX(4 * n, 10u) };
 }
 
 /* Returns the service's entry of targets.yaml. */
@@ -155,7 +192,7 @@ format_target(struct project *p, const struct service *service, const char *pref
     const char *name)
 {
 	struct arena *arena = p->arena;
-	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
+	struct size_bounds bounds = propose_bounds(service->instances);
 	struct buf out = { 0 };
 
 	if (service->resource != NULL)
@@ -165,8 +202,7 @@ format_target(struct project *p, const struct service *service, const char *pref
 		buf_printf(&out,
 		    "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
 		    "    max: %u\n    actuator: {agent: %s}\n",
-		    prefix, name, MIN(instances, 2u), MAX(4 * instances, 10u),
-		    scaffold_quote(arena, p->options.agent));
+		    prefix, name, bounds.min, bounds.max, scaffold_quote(arena, p->options.agent));
 	format_capacity(service, &out);
 	if (service->slo_ms != 0)
 		buf_printf(&out, "    slo: {p99_latency: %ums}\n", service->slo_ms);
@@ -288,6 +324,8 @@ add_service(struct project *p, const struct service *service)
 	if (p->first == NULL)
 		p->first = name;
 	p->lacks_actuator |= service->resource == NULL;
+	p->is_on_kubernetes |= service->resource == NULL && service->histogram != NULL &&
+	    (service->space != NULL || strstr(service->histogram, "@kubernetes") != NULL);
 	p->lacks_concurrency |= service->concurrency == 0 && !has_goal(service);
 	buf_add_c(&p->targets, target);
 	if (service->histogram != NULL || service->resource == NULL)
@@ -349,13 +387,138 @@ add_queue(struct project *p, const struct job_queue *queue)
 	    queue->exporter->advice);
 }
 
+/* ScalingTargets */
+
+static struct value
+resource_spec(struct arena *arena, const struct service *service)
+{
+	struct size_bounds bounds = propose_bounds(service->workload->replicas);
+	struct value *goal = arena_alloc(arena, sizeof(*goal));
+	struct value slo = OBJECT(arena,
+	    { "p99_latency", value_string_c(arena_printf(arena, "%ums", service->slo_ms)) });
+	bool has_concurrency = service->concurrency != 0 && !prefers_goal(service);
+
+	*goal = OBJECT(arena, { "name", value_string_c("request_rate") },
+	    { "per_replica", value_number_from_double(arena, rate_per_worker(service)) });
+	return OBJECT(arena, { "mode", value_string_c("observe") },
+	    { "min", value_int(bounds.min) }, { "max", value_int(bounds.max) },
+	    { "histogram", value_string_c(service->histogram) },
+	    { "slo", service->slo_ms != 0 ? slo : VALUE_UNDEF },
+	    { "concurrency", has_concurrency ? value_int(service->concurrency) : VALUE_UNDEF },
+	    { "metrics", prefers_goal(service) ? value_array(goal, 1) : VALUE_UNDEF },
+	    { "dialect",
+		service->counter == NULL ?
+		    VALUE_UNDEF :
+		    OBJECT(arena, { "counter", value_string_c(service->counter) }) });
+}
+
+/* `kubectl apply` would replace a ScalingTarget of the same name, even one that enforces. */
+static void
+reserve_resource_names(struct project *p)
+{
+	struct value targets = inventory_objects(p->inventory, "ScalingTarget");
+
+	for (uint32_t i = 0; i < targets.len; i++)
+		map_put(&p->keys,
+		    str_from_c(arena_printf(p->arena, "%s/%s",
+			object_text(p->arena, targets.items[i], "metadata.namespace"),
+			object_text(p->arena, targets.items[i], "metadata.name"))),
+		    p);
+}
+
+static void
+report_skipped(struct project *p, const char *selector, const char *reason)
+{
+	buf_printf(&p->report, "Skipped %s\n  because %s.\n", selector, reason);
+}
+
+static void
+add_resource(struct project *p, const struct service *service)
+{
+	struct arena *arena = p->arena;
+	const struct workload *w = service->workload;
+	const char *title = arena_printf(arena, "%s %s/%s", w->kind, w->space, w->name);
+	const char *reason = exclusion_reason(p, service);
+	struct manifest manifest = { CUSTOM_RESOURCE_TARGET, NULL, w->space, VALUE_UNDEF,
+		OBJECT(arena, { "apiVersion", value_string_c(w->api_version) },
+		    { "kind", value_string_c(w->kind) }, { "name", value_string_c(w->name) }),
+		resource_spec(arena, service) };
+
+	if (strlen(w->name) > NAME_ID_BYTES)
+		reason = arena_printf(arena, "a target's name has at most %d characters",
+		    NAME_ID_BYTES);
+	if (w->target != NULL)
+		reason = arena_printf(arena, "it has the ScalingTarget %s already", w->target);
+	if (reason != NULL) {
+		report_skipped(p, arena_printf(arena, "%s of the %s", service->histogram, title),
+		    reason);
+		return;
+	}
+	manifest.name = claim_unique(p, w->space, w->name);
+	buf_add_c(&p->targets, p->targets.len == 0 ? "" : "---\n");
+	yaml_output_add(manifest_build(arena, &manifest), 0, &p->targets);
+	if (service->concurrency == 0) {
+		buf_add_c(&p->targets, "  " CONCURRENCY_LINE); /* The spec is the last mapping. */
+		p->lacks_concurrency = true;
+	}
+	report_service(&p->report, service, title);
+}
+
+static void
+add_resources(struct project *p, const struct services *found)
+{
+	bool is_complete = inventory_is_complete(p->inventory);
+	size_t n_listed = 0;
+
+	reserve_resource_names(p);
+	for (size_t i = 0; i < found->n; i++)
+		add_resource(p, &found->items[i]);
+	for (size_t i = 0; i < found->unmatched.n && n_listed < DISCOVERY_SERVICES_MAX; i++) {
+		const struct unmatched_metric *item = &found->unmatched.items[i];
+
+		/* Otherwise the services of all other namespaces would be listed. */
+		if (is_complete || !item->match.is_absent) {
+			report_skipped(p, item->selector, item->match.reason);
+			n_listed++;
+		}
+	}
+	if (n_listed < found->unmatched.n)
+		buf_printf(&p->report, "Skipped %zu other metrics, whose workloads are unknown.\n",
+		    found->unmatched.n - n_listed);
+	for (const struct job_queue *q = found->queues; q < found->queues + found->n_queues; q++)
+		if (is_complete || q->space == NULL || strcmp(q->space, p->options.space) == 0)
+			report_skipped(p,
+			    arena_printf(p->arena, "the %s queue %s", q->exporter->title, q->name),
+			    "no metric names the workload of its workers: see regent "
+			    "help queue-workers");
+	if (!is_complete)
+		buf_printf(&p->report,
+		    "Only the namespace %s was read. A name in Traefik may also count the "
+		    "calls of another.\n",
+		    p->options.space);
+}
+
+/* Discovery */
+
+static void
+add_targets(struct project *p, const struct services *found)
+{
+	for (size_t i = 0; i < found->n; i++)
+		p->has_joined |= found->items[i].resource != NULL &&
+		    !service_name_is_infrastructure(found->items[i].name);
+	for (size_t i = 0; i < found->n; i++)
+		add_service(p, &found->items[i]);
+	for (size_t i = 0; i < found->n_queues; i++)
+		add_queue(p, &found->queues[i]);
+}
+
 static enum exit_code
 add_discovered(struct project *p)
 {
 	struct services *found = arena_alloc(p->arena, sizeof(*found));
 	const char *given = p->options.prometheus;
 	struct str url = http_service_url(str_from_c(given));
-	struct discovery_source source;
+	struct discovery_source source = { .inventory = p->inventory };
 	struct diag diag = { 0 };
 
 	if (redact_urls(arena_strdup(p->arena, given)))
@@ -371,19 +534,17 @@ add_discovered(struct project *p)
 		return client_error(EXIT_FAILED,
 		    "cannot query Prometheus at %s: %s%s%s; nothing was written", source.url,
 		    diag.file, diag.file[0] == '\0' ? "" : ": ", diag.text);
-	for (size_t i = 0; i < found->n; i++)
-		p->has_joined |= found->items[i].resource != NULL &&
-		    !service_name_is_infrastructure(found->items[i].name);
-	for (size_t i = 0; i < found->n; i++)
-		add_service(p, &found->items[i]);
-	for (size_t i = 0; i < found->n_queues; i++)
-		add_queue(p, &found->queues[i]);
+	if (p->inventory != NULL)
+		add_resources(p, found);
+	else
+		add_targets(p, found);
 	if (found->omitted != 0)
 		buf_printf(&p->report,
 		    "Omitted %zu services or queues above the limit of %d, or with very long "
-		    "labels. Add them to targets.yaml by hand.\n",
-		    found->omitted, DISCOVERY_SERVICES_MAX);
-	if (found->n + found->n_queues == 0 && p->proposals->n == 0)
+		    "labels. Add them to %s by hand.\n",
+		    found->omitted, DISCOVERY_SERVICES_MAX,
+		    p->inventory != NULL ? RESOURCES_FILE : "targets.yaml");
+	if (found->n + found->n_queues + found->unmatched.n == 0 && p->proposals->n == 0)
 		buf_add_c(&p->report,
 		    "Prometheus has no histogram of request durations. For other metrics, "
 		    "see regent help metric-sources.\n");
@@ -449,6 +610,17 @@ owner_name(const struct project *p)
 	return to_name(p->arena, name);
 }
 
+static void
+add_concurrency_help(struct project *p, const char *file)
+{
+	if (!p->lacks_concurrency)
+		return;
+	buf_printf(&p->report, "\nSet `concurrency` in %s/%s.\n" CONCURRENCY_HELP "\n", p->dir,
+	    file);
+	buf_add_c(&p->targets, "\n");
+	add_comment(&p->targets, CONCURRENCY_HELP);
+}
+
 static enum exit_code
 write_project(struct project *p)
 {
@@ -463,12 +635,7 @@ write_project(struct project *p)
 		    &(struct service){
 			.name = "checkout", .instances = 2, .slo_ms = DISCOVERY_IDLE_SLO_MS });
 	}
-	if (p->lacks_concurrency) {
-		buf_printf(&p->report,
-		    "\nSet `concurrency` in %s/targets.yaml.\n" CONCURRENCY_HELP "\n", dir);
-		buf_add_c(&p->targets, "\n");
-		add_comment(&p->targets, CONCURRENCY_HELP);
-	}
+	add_concurrency_help(p, "targets.yaml");
 	if (scaffold_write(p->arena, "project.in", dir,
 		(struct scaffold_value[]){ { "POOLS", buf_cstr(&p->pools) },
 		    { "REGION", p->options.region }, { "AGENT", p->options.agent },
@@ -501,7 +668,62 @@ write_project(struct project *p)
 		    "HAProxy\nlets Regent react to sudden load within seconds.\n"
 		    "On Docker, a goal for CPU does that without a proxy.\n",
 		    dir);
+	if (p->is_on_kubernetes)
+		buf_add_c(&p->report,
+		    "\nSome services seem to run on Kubernetes. For ScalingTargets with the "
+		    "names of their\nworkloads, run this command with -o resources instead.\n");
 	command_print(&p->report);
+	return EXIT_OK;
+}
+
+static enum exit_code
+write_resources(struct project *p)
+{
+	const char *scope = inventory_is_complete(p->inventory) ?
+	    "-A" :
+	    arena_printf(p->arena, "-n %s", p->options.space);
+	struct diag diag = { 0 };
+
+	if (p->targets.len == 0) {
+		command_print(&p->report);
+		return client_error(EXIT_FAILED,
+		    "found no workload for a new ScalingTarget; nothing was written");
+	}
+	add_concurrency_help(p, RESOURCES_FILE);
+	if (scaffold_write(p->arena, "resources.in", p->dir,
+		(struct scaffold_value[]){ { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } },
+		&diag) != OK)
+		return client_error_diag(EXIT_FAILED, &diag);
+	buf_printf(&p->report,
+	    "Created %s/" RESOURCES_FILE ". Check min, max and slo in it. Then run:\n\n"
+	    "  helm upgrade regent deploy/helm/regent -n regent --reuse-values "
+	    "--set prometheus.url=URL\n"
+	    "  kubectl apply -f %s/" RESOURCES_FILE "\n"
+	    "  kubectl get scalingtargets %s\n\n"
+	    "URL is where pods reach Prometheus, such as http://prometheus.monitoring:9090. "
+	    "If it needs\n"
+	    "credentials, also set prometheus.headersSecret or prometheus.pkiSecret.\n"
+	    "The targets only observe. To scale, set mode: enforce, apply again, and delete the\n"
+	    "workload's HPA. See regent help kubernetes-metrics.\n",
+	    p->dir, p->dir, scope);
+	command_print(&p->report);
+	return EXIT_OK;
+}
+
+/* `space` is the namespace that the user has given, or NULL. */
+static enum exit_code
+read_cluster(const struct call *call, struct project *p, const char *space)
+{
+	struct diag diag = { 0 };
+
+	if (p->options.prometheus == NULL)
+		return command_usage(call->command, "-o resources needs --prometheus");
+	if (p->options.plugins.n != 0 || strcmp(p->options.region, DEFAULT_REGION) != 0 ||
+	    strcmp(p->options.agent, DEFAULT_AGENT) != 0)
+		return command_usage(call->command,
+		    "-o resources cannot be combined with --plugin, --region or --agent");
+	if (inventory_read(p->arena, space, &p->inventory, &diag) != OK)
+		return client_error(EXIT_FAILED, "%s; nothing was written", diag.text);
 	return EXIT_OK;
 }
 
@@ -511,6 +733,7 @@ init_run(const struct call *call)
 	struct project p = { .arena = call->arena,
 		.options = *(const struct init_options *)call->options,
 		.dir = without_trailing_slashes(call->arena, call->args[0]) };
+	const char *given_space = p.options.space;
 	enum exit_code code = EXIT_OK;
 	struct diag diag = { 0 };
 
@@ -520,6 +743,10 @@ init_run(const struct call *call)
 	    name_check(NAME_ID, str_from_c(p.options.space), "--namespace", &diag) != OK ||
 	    name_check(NAME_ID, str_from_c(p.options.agent), "--agent", &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
+	if (p.options.output == OUTPUT_RESOURCES)
+		code = read_cluster(call, &p, given_space);
+	if (code != EXIT_OK)
+		return code;
 	p.proposals = arena_alloc(p.arena, sizeof(*p.proposals));
 	*p.proposals = (struct plugin_proposals){
 		.arena = p.arena, .agent = p.options.agent, .space = p.options.space
@@ -533,7 +760,7 @@ init_run(const struct call *call)
 	else
 		buf_add_c(&p.config, "#prometheus-url: http://127.0.0.1:9090\n");
 	if (code == EXIT_OK)
-		code = write_project(&p);
+		code = p.inventory != NULL ? write_resources(&p) : write_project(&p);
 	map_fini(&p.keys);
 	buf_fini(&p.targets);
 	buf_fini(&p.circuits);
@@ -552,9 +779,12 @@ const struct command command_init = {
 	.about =
 	    "Writes targets and circuits in observe mode, a policy with tests, a CI workflow, and "
 	    "the configuration of a controller and an agent on this machine. It needs no "
-	    "controller and overwrites no file. See regent help first-service.",
+	    "controller and overwrites no file. See regent help first-service. With -o "
+	    "resources, it writes only ScalingTargets, and finds their workloads through kubectl. "
+	    "See regent help kubernetes-metrics.",
 	.options = init_table,
-	.defaults = &(const struct init_options){ .region = DEFAULT_REGION, .agent = "node-1" },
+	.defaults = &(const struct init_options){ .region = DEFAULT_REGION,
+	    .agent = DEFAULT_AGENT },
 	.options_size = sizeof(struct init_options),
 	.run = init_run,
 };

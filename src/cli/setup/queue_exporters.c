@@ -10,6 +10,7 @@
 #include "cli/setup/queue_exporters.h"
 
 #include "cli/setup/scaffold.h"
+#include "cli/setup/series_labels.h"
 
 enum { REPLICAS_MAX = 10 }; /* As for a small service. */
 
@@ -75,6 +76,25 @@ const struct queue_exporter queue_exporters[] = {
 	    CONSUMER_SCALE_IN, .is_partitioned = true },
 	{ NULL },
 };
+
+struct job_queue
+queue_read(struct arena *arena, const struct queue_exporter *exporter, struct value labels)
+{
+	struct job_queue queue = { .exporter = exporter,
+		.name = label_get(arena, labels, exporter->name_label),
+		.space = label_get(arena, labels, "namespace") };
+	struct buf text = { 0 };
+
+	if (queue.name == NULL)
+		return queue;
+	IGNORE_RESULT(label_match(arena, labels, "namespace", &text));
+	IGNORE_RESULT(label_match(arena, labels, "job", &text));
+	IGNORE_RESULT(label_match(arena, labels, exporter->scope_label, &text));
+	queue.broker_matchers = arena_strdup(arena, buf_cstr(&text));
+	label_add_matcher(&text, exporter->name_label, queue.name);
+	queue.matchers = buf_move(arena, &text).p;
+	return queue;
+}
 
 /* Returns `template` as a YAML scalar, with `q` for $Q and `b` for $B. */
 static const char *

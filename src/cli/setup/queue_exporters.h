@@ -1,7 +1,7 @@
 /* The stock Prometheus exporters of job queues, and what `regent init` proposes for a queue. */
 #pragma once
 
-#include "base/base.h"
+#include "value/value.h"
 
 /* Bytes of a queue's matchers. A query repeats them at most five times, and stays below its
  * limit. */
@@ -31,6 +31,10 @@ struct job_queue {
 	const char *name, *space; /* Label values; `space` is NULL without that label. */
 	const char *matchers, *broker_matchers;
 };
+
+/* Returns the queue that a series describes, in `arena`. Its name is NULL if there is none. */
+struct job_queue queue_read(struct arena *arena, const struct queue_exporter *exporter,
+    struct value labels);
 
 /* Appends an entry of targets.yaml that scales the queue's workers through `agent`. */
 void queue_write_target(struct arena *arena, const struct job_queue *queue, const char *key,

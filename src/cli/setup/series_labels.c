@@ -23,16 +23,22 @@ label_add_matcher(struct buf *text, const char *name, const char *value)
 	value_to_json(value_string_c(value), JSON_COMPACT, text);
 }
 
+static const char *
+exporter_label(struct arena *arena, struct value labels, const char *name)
+{
+	const char *exported = arena_printf(arena, "exported_%s", name);
+
+	return label_get(arena, labels, exported) != NULL ? exported : name;
+}
+
 const char *
 label_match(struct arena *arena, struct value labels, const char *name, struct buf *matchers)
 {
-	const char *exported, *value;
+	const char *value;
 
 	if (name == NULL)
 		return NULL;
-	exported = arena_printf(arena, "exported_%s", name);
-	if (label_get(arena, labels, exported) != NULL)
-		name = exported;
+	name = exporter_label(arena, labels, name);
 	value = label_get(arena, labels, name);
 	if (value != NULL)
 		label_add_matcher(matchers, name, value);
@@ -40,17 +46,46 @@ label_match(struct arena *arena, struct value labels, const char *name, struct b
 }
 
 /* Envoy Gateway names the cluster of each rule of a route KIND/NAMESPACE/NAME/rule/NUMBER. */
-static void
-join_gateway_rules(struct arena *arena, const struct exporter *proxy, struct upstream *upstream)
+void
+upstream_join_gateway_rules(struct arena *arena, struct upstream *upstream)
 {
 	char kind[5], space[64], name[254], digit;
 
 	if (sscanf(upstream->name, "%4[a-z]route/%63[a-z0-9-]/%253[a-z0-9.-]/rule/%c", kind, space,
 		name, &digit) != 4)
 		return;
-	*upstream = (struct upstream){ arena_strdup(arena, name), arena_strdup(arena, space),
-		arena_printf(arena, "%s=~\"%sroute/%s/%s/rule/.+\"", proxy->service_labels[0], kind,
-		    space, name) };
+	upstream->name = arena_strdup(arena, name);
+	upstream->space = arena_strdup(arena, space);
+	upstream->matchers = arena_printf(arena, "%s=~\"%sroute/%s/%s/rule/.+\"", upstream->label,
+	    kind, space, name);
+}
+
+static const char *
+regex_quote(struct arena *arena, const char *text)
+{
+	struct buf pattern = { 0 };
+
+	for (const char *c = text; *c != '\0'; c++)
+		buf_printf(&pattern, "%s%c", strchr("\\.+*?()|[]{}^$", *c) != NULL ? "\\" : "", *c);
+	return buf_move(arena, &pattern).p;
+}
+
+bool
+upstream_join(struct arena *arena, struct upstream *upstream, const struct upstream *other)
+{
+	struct buf text = { 0 };
+
+	if (strcmp(upstream->label, other->label) != 0 ||
+	    strcmp(upstream->before, other->before) != 0 ||
+	    strcmp(upstream->after, other->after) != 0)
+		return false;
+	upstream->pattern = arena_printf(arena, "%s|%s", upstream->pattern, other->pattern);
+	buf_printf(&text, "%s%s%s=~", upstream->before, upstream->before[0] == '\0' ? "" : ",",
+	    upstream->label);
+	value_to_json(value_string_c(upstream->pattern), JSON_COMPACT, &text);
+	buf_add_c(&text, upstream->after);
+	upstream->matchers = buf_move(arena, &text).p;
+	return true;
 }
 
 /* Returns true if the label `service` names the proxy itself. The Prometheus Operator gives it the
@@ -70,15 +105,23 @@ upstream_read(struct arena *arena, const struct exporter *proxy, struct value la
 {
 	struct upstream upstream = { 0 };
 	struct buf text = { 0 };
+	size_t name_end;
 
 	upstream.space = label_match(arena, labels, proxy->namespace_label, &text);
-	for (const char *const *l = proxy->service_labels; upstream.name == NULL && *l != NULL; l++)
-		if (l[1] == NULL || !is_scrape_label(labels, *l) ||
+	upstream.before = arena_strdup(arena, buf_cstr(&text));
+	for (const char *const *l = proxy->service_labels; upstream.name == NULL && *l != NULL;
+	     l++) {
+		upstream.label = exporter_label(arena, labels, *l);
+		upstream.is_proxy_itself = is_scrape_label(labels, *l);
+		if (l[1] == NULL || !upstream.is_proxy_itself ||
 		    !value_defined(wire_get(labels, l[1])))
 			upstream.name = label_match(arena, labels, *l, &text);
+	}
+	name_end = text.len;
 	IGNORE_RESULT(label_match(arena, labels, proxy->hop_label, &text));
 	upstream.matchers = buf_move(arena, &text).p;
+	upstream.after = upstream.matchers + name_end;
 	if (upstream.name != NULL)
-		join_gateway_rules(arena, proxy, &upstream);
+		upstream.pattern = regex_quote(arena, upstream.name);
 	return upstream;
 }

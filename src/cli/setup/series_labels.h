@@ -17,8 +17,19 @@ const char *label_match(struct arena *arena, struct value labels, const char *na
 struct upstream {
 	const char *name, *space; /* Either may be NULL. */
 	const char *matchers;
+	const char *label; /* The one that has the name. */
+	const char *before, *after; /* The matchers around that of the name. */
+	const char *pattern; /* A regular expression for the name, and for those joined with it. */
+	bool is_proxy_itself; /* The name is that of the scrape target. */
 };
 
 /* Returns the service behind a proxy that a series describes. */
 struct upstream upstream_read(struct arena *arena, const struct exporter *proxy,
     struct value labels);
+
+/* Makes the upstream of one rule of an Envoy Gateway route stand for all rules of that route. */
+void upstream_join_gateway_rules(struct arena *arena, struct upstream *upstream);
+
+/* Makes `upstream` also select the calls of `other`. Returns false, and changes nothing, if they
+ * differ in more than the name. */
+bool upstream_join(struct arena *arena, struct upstream *upstream, const struct upstream *other);

@@ -32,7 +32,8 @@ static const struct convention {
 static const char *const infrastructure[] = { "traefik", "haproxy", "envoy", "caddy", "kong",
 	"apisix", "ingress-nginx", "istiod", "coredns", "kube-dns", "kubelet", "prometheus",
 	"alertmanager", "pushgateway", "grafana", "loki", "promtail", "jaeger", "otel-collector",
-	"cadvisor", "kube-state-metrics", "portainer", "exporter", "regentd", "regent-agent" };
+	"opentelemetry-collector", "cadvisor", "kube-state-metrics", "portainer", "exporter",
+	"regentd", "regent-agent" };
 
 #define SEPARATORS "-_./ "
 
