@@ -12,8 +12,7 @@ enum {
 	ROUND_MS = 900, /* A round starts 50 ms after the start of a second. */
 	CONCURRENCY = 16,
 	REPLY_BYTES_MAX = 32 << 20, /* An older HAProxy sends 5 kB for each back end. */
-	/* A longer filter is replaced by one for all back ends. Envoy accepts 60 KiB of headers. */
-	FILTER_BYTES_MAX = 32 << 10,
+	PATH_BYTES_MAX = HTTP_URL_MAX - 64, /* The rest is for an IPv6 address and a port. */
 };
 
 struct subscriber {
@@ -86,9 +85,21 @@ build_path(struct arena *arena, const struct ingress_dialect *dialect, const cha
 	backend_name_add_regex(dialect->backend_names, namespaces, names, &regex);
 	buf_add_c(&regex, hole + strlen("%s"));
 	buf_add_c(&path, dialect->engine->path);
-	buf_add_percent_encoded(&path, buf_str(&regex), "");
+	buf_add_percent_encoded(&path, buf_str(&regex), "-_.");
 	buf_fini(&regex);
 	return buf_move(arena, &path).p;
+}
+
+/* A URL holds about 300 names. With more, the proxy also sends back ends that nobody needs. */
+static const char *
+narrowest_path(struct arena *arena, const struct ingress_dialect *dialect, const char *namespaces,
+    const char *names)
+{
+	const char *path = build_path(arena, dialect, namespaces, names);
+
+	if (strlen(path) > PATH_BYTES_MAX)
+		path = build_path(arena, dialect, namespaces, NULL);
+	return strlen(path) <= PATH_BYTES_MAX ? path : build_path(arena, dialect, NULL, NULL);
 }
 
 static void
@@ -127,15 +138,9 @@ index_build(struct ingress_scraper *scraper)
 			add_alternative(&seen_names, str_from(name, strcspn(name, "/")), &names);
 		}
 	}
-	for (size_t i = 0; i < scraper->proxies.n; i++) {
-		const struct ingress_dialect *dialect = scraper->proxies.items[i].dialect;
-		const char *path = build_path(scraper->index.arena, dialect, buf_cstr(&namespaces),
-		    buf_cstr(&names));
-
-		scraper->index.paths[i] = strlen(path) <= FILTER_BYTES_MAX ?
-		    path :
-		    build_path(scraper->index.arena, dialect, NULL, NULL);
-	}
+	for (size_t i = 0; i < scraper->proxies.n; i++)
+		scraper->index.paths[i] = narrowest_path(scraper->index.arena,
+		    scraper->proxies.items[i].dialect, buf_cstr(&namespaces), buf_cstr(&names));
 	map_fini(&seen_namespaces);
 	map_fini(&seen_names);
 	buf_fini(&namespaces);

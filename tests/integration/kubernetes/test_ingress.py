@@ -176,6 +176,21 @@ def test_pod_that_cannot_be_scraped_keeps_the_size_and_is_reported(site):
     assert not any("in a surge" in reason for _, reason in decisions(site, "half-seen"))
 
 
+def test_names_that_fit_no_url_do_not_end_the_scrapes_of_other_teams(site, plane):
+    for name in "abc":
+        plane.deployment("blog", name, 1)
+        spec = {"min": 1, "max": 1, "actuator": {"agent": "kubernetes"}}
+        spec["ingress_backends"] = [f"{name * 250}{i}" for i in range(8)]
+        key = f"default/blog/deployment/{name}"
+        site.fleet.regent_json("target", "put", key, "-", stdin=json.dumps(spec))
+
+    def explained():
+        return " ".join(site.fleet.regent("explain", "target", key, "-v").out.split())
+
+    wait_until(lambda: "no ingress proxy has a back end for ccc" in explained(), 60, explained)
+    assert request_rate(site, "rule0") > 2.5
+
+
 def test_decisions_replay_exactly(site):
     replay = site.fleet.regent(
         "policy", "replay", "--exact", "--region", "default", "--since", "1h"
