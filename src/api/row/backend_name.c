@@ -1,7 +1,6 @@
 /* Matches the names of an ingress proxy's back ends against the templates of dialects.def. */
 #include "api/row/backend_name.h"
 
-#define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define LABEL_REGEX "[a-z0-9-]*"
 
 /* Removes the characters of a DNS label from the start of `text`, and returns them. */
@@ -18,6 +17,12 @@ take_label(struct str *text)
 	}
 	*text = str_from(text->p + label.len, text->len - label.len);
 	return label;
+}
+
+struct str
+backend_name_word(const char *template)
+{
+	return str_from(template, strspn(template, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"));
 }
 
 static bool
@@ -45,7 +50,7 @@ parse_by_template(const char *template, struct str text, struct backend_name *re
 	struct backend_name found = { STR(""), STR(""), STR("") };
 
 	while (*template != '\0') {
-		struct str word = str_from(template, strspn(template, CAPITALS)), label;
+		struct str word = backend_name_word(template), label;
 
 		if (word.len == 0) {
 			if (text.len == 0 || text.p[0] != *template)
@@ -82,7 +87,7 @@ static void
 add_template_regex(const char *template, const char *namespaces, const char *names, struct buf *out)
 {
 	while (*template != '\0') {
-		struct str word = str_from(template, strspn(template, CAPITALS));
+		struct str word = backend_name_word(template);
 
 		if (word.len == 0)
 			buf_printf(out, "%s%c", strchr(".|", *template) != NULL ? "\\" : "",

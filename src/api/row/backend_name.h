@@ -24,6 +24,9 @@ struct backend_name {
  * NAME/rule/INDEX. */
 bool backend_name_is_valid(struct str text);
 
+/* Returns the word in capitals with which `template` begins, or "". */
+struct str backend_name_word(const char *template);
+
 /* Reads a proxy's name of a back end by the first of the NULL-terminated `templates` that fits.
  * Returns false if none does. The result borrows from `text`. */
 bool backend_name_parse(const char *const *templates, struct str text, struct backend_name *ret);

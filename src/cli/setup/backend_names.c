@@ -2,12 +2,14 @@
  * them. Parsing a name was rejected: shop-web-80 does not tell where its namespace ends. */
 #include "cli/setup/backend_names.h"
 
+#include "api/row/backend_name.h"
 #include "cli/client/client.h"
 
 enum { TRAEFIK_HASH_DIGITS = 20 };
 
-/* $N is the namespace of a Service, $S its name, and $P the name or a number of a port. $M is the
- * namespace of a route, $R its name, $I the index of a rule, and $H the hash of a rule's match.
+/* The patterns have the words of api/row/backend_name.h, and HASH for the hash of a rule's match.
+ * Beside ROUTE, NAMESPACE is that of the route. The names of Envoy and HAProxy are not listed here,
+ * because ingress_dialects has them.
  *
  * Traefik's names for HTTP are tested with version 3.7. The others are modeled. */
 static const struct convention {
@@ -15,19 +17,15 @@ static const struct convention {
 	const char *route; /* The kind of route that gives a Service this name, or "" for any. */
 	const char *pattern;
 } conventions[] = {
-	{ "Traefik", "Ingress", "$N-$S-$P@kubernetes" },
+	{ "Traefik", "Ingress", "NAMESPACE-SERVICE-PORT@kubernetes" },
 	{ "Traefik", "defaultBackend", "default-backend@kubernetes" },
-	{ "Traefik", "Ingress", "$M-$R-$S-$P@kubernetesingressnginx" },
-	{ "Traefik", "IngressRoute", "$M-$R-$H@kubernetescrd" }, /* a rule with one Service */
-	{ "Traefik", "IngressRoute", "$N-$S-$P@kubernetescrd" }, /* one of several */
-	{ "Traefik", "HTTPRoute", "$N-$S-http-$P@kubernetesgateway" },
-	{ "Traefik", "GRPCRoute", "$N-$S-$P-grpc@kubernetesgateway" },
-	{ "Envoy", "HTTPRoute", "httproute/$M/$R/rule/$I" }, /* Envoy Gateway */
-	{ "Envoy", "GRPCRoute", "grpcroute/$M/$R/rule/$I" },
-	{ "Envoy", "", "$N_$S_$P" }, /* Contour */
-	{ "HAProxy", "", "$N_$S_$P" },
-	{ "HAProxy", "", "$N_svc_$S_$P" },
-	{ "Kong", "", "$N.$S.$P" },
+	{ "Traefik", "Ingress", "NAMESPACE-ROUTE-SERVICE-PORT@kubernetesingressnginx" },
+	/* The first is for a rule with one Service, and the second for one of several. */
+	{ "Traefik", "IngressRoute", "NAMESPACE-ROUTE-HASH@kubernetescrd" },
+	{ "Traefik", "IngressRoute", "NAMESPACE-SERVICE-PORT@kubernetescrd" },
+	{ "Traefik", "HTTPRoute", "NAMESPACE-SERVICE-http-PORT@kubernetesgateway" },
+	{ "Traefik", "GRPCRoute", "NAMESPACE-SERVICE-PORT-grpc@kubernetesgateway" },
+	{ "Kong", "", "NAMESPACE.SERVICE.PORT" },
 };
 
 /* The labels of service meshes that name a workload, and its kind if they tell it. */
@@ -45,7 +43,7 @@ struct backend {
 	const char *route, *route_space, *route_name, *index, *hash;
 };
 
-struct backend_name {
+struct known_name {
 	const char *proxy, *text;
 	const char *space, *service;
 	bool is_routed;
@@ -54,19 +52,27 @@ struct backend_name {
 struct backend_names {
 	struct arena *arena;
 	const struct inventory *inventory;
-	VEC(struct backend_name) list;
+	VEC(struct convention) conventions;
+	VEC(struct known_name) list;
 };
 
 /* Building */
 
+/* Returns what a word of `pattern` stands for, or NULL if the back end lacks it. */
 static const char *
-variable(const struct backend *backend, char letter)
+variable(const struct backend *backend, const char *pattern, struct str word)
 {
-	static const char letters[] = "NSPMRIH";
-	const char *values[] = { backend->space, backend->service, backend->port,
-		backend->route_space, backend->route_name, backend->index, backend->hash };
+	bool names_route = strstr(pattern, "ROUTE") != NULL;
+	const char *const values[][2] = { { "NAMESPACE",
+					      names_route ? backend->route_space : backend->space },
+		{ "SERVICE", backend->service }, { "PORT", backend->port },
+		{ "ROUTE", backend->route_name }, { "INDEX", backend->index },
+		{ "HASH", backend->hash } };
 
-	return values[strchr(letters, letter) - letters];
+	for (size_t i = 0; i < ARRAY_LEN(values); i++)
+		if (str_eq_c(word, values[i][0]))
+			return values[i][1];
+	return NULL;
 }
 
 /* Traefik replaces each run of other characters than letters and digits with one hyphen. */
@@ -86,9 +92,13 @@ expand(struct arena *arena, const struct convention *convention, const struct ba
 {
 	struct buf text = { 0 };
 
-	for (const char *c = convention->pattern; *c != '\0'; c++) {
-		const char *part = *c == '$' ? variable(backend, *++c) : (char[]){ *c, '\0' };
+	for (const char *c = convention->pattern; *c != '\0';) {
+		struct str word = backend_name_word(c);
+		const char literal[] = { *c, '\0' };
+		const char *part = word.len == 0 ? literal :
+						   variable(backend, convention->pattern, word);
 
+		c += MAX(word.len, (size_t)1);
 		if (part == NULL) {
 			buf_fini(&text);
 			return NULL;
@@ -109,7 +119,7 @@ applies(const struct backend_names *names, const struct convention *convention,
 {
 	if (strcmp(convention->route, backend->route) == 0)
 		return true;
-	return backend->route[0] == '\0' && strstr(convention->pattern, "$S") != NULL &&
+	return backend->route[0] == '\0' && strstr(convention->pattern, "SERVICE") != NULL &&
 	    inventory_is_complete(names->inventory);
 }
 
@@ -125,12 +135,13 @@ add_backend(struct backend_names *names, struct backend backend, struct value po
 		return;
 	text = port.tag == VALUE_STRING ? value_str(port) : value_number_text(port, digits);
 	backend.port = arena_strndup(arena, text.p, text.len);
-	for (size_t i = 0; i < ARRAY_LEN(conventions); i++) {
-		struct backend_name name = { conventions[i].proxy, NULL, backend.space,
-			backend.service, backend.route[0] != '\0' };
+	for (size_t i = 0; i < names->conventions.n; i++) {
+		const struct convention *convention = &names->conventions.items[i];
+		struct known_name name = { convention->proxy, NULL, backend.space, backend.service,
+			backend.route[0] != '\0' };
 
-		if (applies(names, &conventions[i], &backend))
-			name.text = expand(arena, &conventions[i], &backend);
+		if (applies(names, convention, &backend))
+			name.text = expand(arena, convention, &backend);
 		if (name.text != NULL)
 			avec_push(arena, &names->list, name);
 	}
@@ -213,6 +224,31 @@ add_gateway_route(struct backend_names *names, struct backend backend, struct va
 	}
 }
 
+/* Returns the kind of route that a template of ingress_dialects begins with, or "". */
+static const char *
+route_of_template(const char *template)
+{
+	if (str_starts_with(str_from_c(template), STR("httproute/")))
+		return "HTTPRoute";
+	return str_starts_with(str_from_c(template), STR("grpcroute/")) ? "GRPCRoute" : "";
+}
+
+static void
+add_conventions(struct backend_names *names)
+{
+	for (size_t i = 0; i < ARRAY_LEN(conventions); i++)
+		avec_push(names->arena, &names->conventions, conventions[i]);
+	for (const struct ingress_dialect *row = ingress_dialects; row->kind != NULL; row++) {
+		const char *proxy = exporter_find(str_from_c(row->engine->series[0].metric))->title;
+
+		for (const char *const *name = row->backend_names; *name != NULL; name++) {
+			struct convention convention = { proxy, route_of_template(*name), *name };
+
+			avec_push(names->arena, &names->conventions, convention);
+		}
+	}
+}
+
 struct backend_names *
 backend_names_build(struct arena *arena, const struct inventory *inventory)
 {
@@ -226,6 +262,7 @@ backend_names_build(struct arena *arena, const struct inventory *inventory)
 	struct backend_names *names = arena_alloc(arena, sizeof(*names));
 
 	*names = (struct backend_names){ .arena = arena, .inventory = inventory };
+	add_conventions(names);
 	for (size_t r = 0; r < ARRAY_LEN(readers); r++) {
 		struct value objects = inventory_objects(inventory, readers[r].kind);
 
@@ -261,7 +298,7 @@ backend_names_exporter(struct arena *arena, const struct exporter *proxy)
 }
 
 static bool
-is_named(const struct backend_name *name, const struct exporter *proxy, const char *text)
+is_named(const struct known_name *name, const struct exporter *proxy, const char *text)
 {
 	return strcmp(name->text, text) == 0 && strcmp(name->proxy, proxy->title) == 0;
 }
@@ -272,14 +309,14 @@ match_text(const struct backend_names *names, const struct exporter *proxy, cons
 {
 	struct workload_match match = { .reason = "no Service or route has this name in the proxy",
 		.is_absent = true };
-	const struct backend_name *first = NULL;
+	const struct known_name *first = NULL;
 	bool is_routed = false;
 
 	for (size_t i = 0; i < names->list.n; i++)
 		is_routed |= is_named(&names->list.items[i], proxy, text) &&
 		    names->list.items[i].is_routed;
 	for (size_t i = 0; i < names->list.n; i++) {
-		const struct backend_name *name = &names->list.items[i];
+		const struct known_name *name = &names->list.items[i];
 		struct workload_match other;
 
 		if (!is_named(name, proxy, text) || name->is_routed != is_routed)
