@@ -49,6 +49,17 @@ find_canceled(struct backend_flow *flow, const struct backend_totals *now, doubl
 	return (struct canceled_calls){ after_wait, canceled - after_wait };
 }
 
+/* Applies Little's law to a batch whose calls took `total_s` together. The result rises only
+ * slowly, because the long waits of an overload would otherwise explain its canceled calls too. */
+static void
+track_timed_in_flight(struct backend_flow *flow, double total_s)
+{
+	const double growth_max = 1.25; /* It triples within half a minute. */
+	double highest = flow->is_playing ? growth_max * flow->timed_in_flight + 1 : INFINITY;
+
+	flow->timed_in_flight = MIN(total_s / FLUSH_S, highest);
+}
+
 /* The playout */
 
 static void
@@ -97,8 +108,7 @@ release_timed(struct backend_flow *flow, const struct series_totals *before,
 		release(flow, flow->untimed, FLUSH_S, now_ns);
 		return;
 	}
-	/* This is Little's law. */
-	flow->timed_in_flight = increase(before->sum, now->sum) * now->unit_factor / FLUSH_S;
+	track_timed_in_flight(flow, increase(before->sum, now->sum) * now->unit_factor);
 	/* The histogram of a back end appears with its first call. */
 	for (size_t i = 0; before->buckets.n == 0 && i < now->buckets.n; i++)
 		vec_push(&zero.buckets, (struct bucket){ .le = now->buckets.items[i].le });
