@@ -38,6 +38,8 @@ struct forecast_sample {
 	bool has_arrivals; /* Calls are also counted when they begin. */
 	bool is_queue_empty; /* The proxy reports a queue, which was empty in the last seconds. */
 	bool has_queued; /* Calls have recently waited there, so the proxy has a limit. */
+	double active,
+	    peak_active; /* The calls in flight at a proxy, as in struct window_arrivals. */
 	/* Calls per second that may fail, but are no retries (metrics/window/arrivals.c). */
 	double least_demand;
 	bool is_service_time; /* `latency_s` omits any wait at the proxy, and all failed calls. */

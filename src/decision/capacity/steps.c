@@ -82,6 +82,18 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 	return least;
 }
 
+/* Returns true if calls have waited inside the replicas, and a proxy without a queue shows that they
+ * no longer do. Their durations stay in the metrics for a while. The stated limit may be too high,
+ * so the calls in flight must also have halved. */
+static bool
+has_backlog_drained(const struct capacity *c, const struct forecast_sample *s)
+{
+	double workers = s->ready * capacity_limit(c);
+
+	return !s->has_queued && s->peak_active > workers &&
+	    s->active <= MIN(workers, s->peak_active / 2);
+}
+
 /* Returns true if more replicas would have nothing to do. The symptom then has another cause, or
  * has just ended.
  *
@@ -103,6 +115,8 @@ has_free_workers(const struct capacity *c, const struct observation *o,
 	if (c->symptom != SYMPTOM_NONE && c->episode.steps >= PATIENCE_STEPS &&
 	    !observation_is_recovering(o))
 		return false;
+	if (has_backlog_drained(c, s))
+		return true;
 	return s->is_queue_empty && (s->has_queued || capacity_has_normal_time(c, s));
 }
 

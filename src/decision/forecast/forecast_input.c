@@ -230,6 +230,8 @@ read_sample(struct target_ctx *d, struct str forecast, double last_rate)
 		.has_arrivals = d->arrivals.source != ARRIVALS_FROM_ENDED_CALLS,
 		.is_queue_empty = d->arrivals.has_queue && d->arrivals.queued == 0,
 		.has_queued = d->arrivals.has_queued,
+		.active = (double)d->arrivals.active,
+		.peak_active = (double)d->arrivals.peak_active,
 		.least_demand = d->arrivals.least_demand,
 		.size_before_burst = d->memory->burst.from,
 		.desired = in->desired,

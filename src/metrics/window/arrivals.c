@@ -37,6 +37,9 @@ enum {
 	USUAL_TRIES = 3, /* The default of most libraries that retry. */
 	QUEUE_S = 3, /* A queue that forms by chance is gone within this time. */
 	QUEUED_S = 90, /* A wait stays in the rates from Prometheus for up to this time. */
+	/* A call that waited for 5 s may be timed 10 s later, stays in the short window for another
+	 * 10 s, and then has to wait for a tick. */
+	PEAK_S = 30,
 	HICCUP_S = 2, /* Garbage collection or a late scrape moves calls by up to this time. */
 };
 /* A target at the upper end of its tolerance uses 77% of its capacity, so a rise needs a factor of
@@ -524,6 +527,21 @@ read_queue(const struct series *series, int64_t at_s, struct window_arrivals *re
 	}
 }
 
+static void
+read_active(const struct series *series, int64_t at_s, struct window_arrivals *ret)
+{
+	for (int64_t s = at_s - PEAK_S; s < at_s; s++) {
+		struct arrival_counts counts = counts_between(series, s, s + 1);
+		bool is_recent = s >= at_s - QUEUE_S;
+
+		ret->peak_active = MAX(ret->peak_active, counts.v[ARRIVAL_ACTIVE]);
+		if (is_recent && counts.v[ARRIVAL_COUNTERS] == 0) /* Silence shows no recovery. */
+			ret->active = ret->peak_active;
+		else if (is_recent)
+			ret->active = MAX(ret->active, counts.v[ARRIVAL_ACTIVE]);
+	}
+}
+
 /* Returns the demand on replicas whose excess fails in a queue. One of every USUAL_TRIES failed
  * calls is a first try, and so were all calls of a rise that preceded the failures. */
 static double
@@ -596,6 +614,7 @@ window_arrivals(const struct window_store *store, struct str key, int64_t at_s)
 
 		arrivals.interval_s = (unsigned)MIN(mean_s, (uint64_t)WINDOW_MAX_S);
 		read_queue(series, at_s, &arrivals);
+		read_active(series, at_s, &arrivals);
 	}
 	if (arrivals.queued != 0)
 		arrivals.least_demand = least_demand(&view);

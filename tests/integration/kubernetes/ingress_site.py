@@ -144,8 +144,8 @@ async def call(address, port, path, timeout_s=CLIENT_TIMEOUT_S):
     """Returns the status of a call, or 0 if the client has given up."""
     reader, writer = await asyncio.open_connection(address, port)
     with contextlib.closing(writer), contextlib.suppress(asyncio.TimeoutError, IndexError):
-        writer.write(f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode())
-        return int((await asyncio.wait_for(reader.readline(), timeout_s)).split()[1])
+        writer.write(f"GET {path} HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n".encode())
+        return int((await asyncio.wait_for(reader.read(), timeout_s)).split()[1])
     return 0
 
 

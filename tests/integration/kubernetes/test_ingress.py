@@ -123,6 +123,7 @@ def request_rate(site, name):
     return now["input"]["metrics"].get("request_rate")
 
 
+@pytest.mark.main_path
 @pytest.mark.parametrize("name", ["step", "queued"])
 def test_step_is_a_surge_while_pods_of_the_proxy_come_and_go(site, name):
     made = decisions(site, name)

@@ -162,6 +162,13 @@ def test_fast_failures_add_no_replicas_without_a_queue(tmp_path):
     assert max(run.sizes(60, 500)) <= 2 * SIZE
 
 
+def test_backlog_that_has_drained_inside_the_replicas_gets_no_step(tmp_path):
+    """The proxy has no queue, and the slow calls stay in the metrics after the last has ended."""
+    keys = {"round_robin": 1, "cancels": 0, "timeout": "5s", "max_queue_time": "15s"}
+    run = Run(tmp_path, CONCURRENCY, event(load=3), startup="15s", seed=3, **keys)
+    assert max(run.sizes(0, 300)) <= 1.5 * NEED
+
+
 def test_saturated_database_gets_only_a_small_step(tmp_path):
     run = Run(tmp_path, CONCURRENCY, event(bottleneck=25), tries=3)
     assert max(run.sizes(0, 590)) <= 2 * SIZE and run.size_at(300) <= SIZE + 1
