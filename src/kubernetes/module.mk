@@ -15,6 +15,8 @@ src_kubernetes_libkubernetes_la_SOURCES = \
 	src/kubernetes/resources/convert.c \
 	src/kubernetes/resources/convert.h \
 	src/kubernetes/resources/keda.h \
+	src/kubernetes/resources/labels.c \
+	src/kubernetes/resources/labels.h \
 	src/kubernetes/resources/quantity.c \
 	src/kubernetes/resources/quantity.h \
 	src/kubernetes/resources/selector.c \

@@ -4,6 +4,8 @@
 
 #include "api/row/row.h"
 
+enum { SPEC_LABELS_MAX = 256 }; /* Of one target or circuit. */
+
 enum spec_type {
 	SPEC_BOOL,
 	SPEC_INT, /* From `min` to `max`. */

@@ -29,7 +29,7 @@
 	    IS_ENUM(ROW_ENFORCEMENTS)) \
 	FIELD(agents, ANY, "agents allowed to report metrics (default: all in the region)", \
 	    IS_STRING, .max_items = 256) \
-	FIELD(labels, ANY, "labels passed to the policy", IS_LABELS(0, 64)) \
+	FIELD(labels, ANY, "labels passed to the policy", IS_LABELS(0, SPEC_LABELS_MAX)) \
 	FIELD(settings, ANY, "settings that override the bundle's: `regent help settings`", \
 	    IS(SETTINGS))
 

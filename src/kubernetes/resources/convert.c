@@ -4,6 +4,7 @@
 
 #include "api/wire/wire.h"
 #include "base/region_key.h"
+#include "kubernetes/resources/labels.h"
 
 enum { RENAME_DEPTH_MAX = 8 }; /* No valid spec has fields this deep. */
 
@@ -199,6 +200,7 @@ custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind, str
 	struct value metadata = wire_get(resource, "metadata");
 	struct value spec = wire_get(resource, "spec");
 	struct value ref = wire_get(spec, "scaleTargetRef");
+	struct value labels = resource_labels_merge(arena, resource).labels;
 	struct str namespace = text_or(wire_get(metadata, "namespace"), "");
 	struct str name = text_or(wire_get(target ? ref : metadata, "name"), "");
 	struct str key_kind = target ? workload_kind(arena, ref) : STR("circuit");
@@ -222,6 +224,8 @@ custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind, str
 	e = dependencies_qualify(arena, prefix, &spec, diag);
 	if (e != OK)
 		return e;
+	if (value_defined(labels))
+		spec = value_object_with(arena, spec, value_string_c("labels"), labels);
 	if (target && value_defined(actuator))
 		spec = value_object_with(arena, spec, value_string_c("actuator"), actuator);
 	*ret_key = str_from_c(arena_printf(arena, "%s/" STR_FMT "/" STR_FMT, prefix,

@@ -161,7 +161,7 @@ spec:
                 type: object
                 description: labels passed to the policy
                 additionalProperties: {type: string}
-                maxProperties: 64
+                maxProperties: 256
                 minProperties: 0
               metrics:
                 type: array
@@ -687,7 +687,7 @@ spec:
                 type: object
                 description: labels passed to the policy
                 additionalProperties: {type: string}
-                maxProperties: 64
+                maxProperties: 256
                 minProperties: 0
               maxConcurrency:
                 type: number
