@@ -8,6 +8,7 @@
 #include "cli/kubernetes/yaml_output.h"
 #include "decision/pipeline/pipeline.h"
 #include "kubernetes/resources/convert.h"
+#include "kubernetes/resources/labels.h"
 #include "storage/state/state.h"
 #include "value/yaml/yaml.h"
 
@@ -17,11 +18,14 @@ enum {
 	OBJECT_BYTES_MAX = 4 << 20, /* in memory; Kubernetes stores at most 1.5 MiB */
 };
 
-/* With one of these labels, a deployment tool would adopt or prune the new resource. */
+/* With one of these labels in its metadata, a deployment tool would adopt or prune the new
+ * resource. They go into `spec.labels`, where only rules read them. */
 #define OWNERSHIP_LABELS \
 	"app.kubernetes.io/instance|app.kubernetes.io/managed-by|" \
 	"heritage|*helm.sh/*|*argoproj.io/*|*fluxcd.io/*|*keda.sh/*|*k14s.io/*|" \
-	"applyset.kubernetes.io/*|addonmanager.kubernetes.io/*|applied-by"
+	"applyset.kubernetes.io/*|addonmanager.kubernetes.io/*"
+/* `regent apply` would prune an object with the first label, and KEDA maintains the second. */
+#define UNCOPIED_LABELS "applied-by|scaledobject.keda.sh/name"
 
 /* The differences that no field causes. They are printed once. */
 static const char common_differences[] =
@@ -86,7 +90,7 @@ struct item {
 	struct source_field object;
 	enum custom_resource_kind kind;
 	const char *title, *name, *namespace; /* `namespace` may be "" */
-	struct value labels, resource, spec;
+	struct value labels, ownership_labels, resource, spec;
 	struct str key;
 };
 
@@ -138,13 +142,11 @@ importer_add(struct importer *importer, struct str text, struct diag *diag)
 /* Translation */
 
 static bool
-label_is_copied(struct arena *arena, struct value_pair label)
+label_is_copied(const char *key, struct value_pair label)
 {
-	const char *key = arena_strndup(arena, label.key.text, label.key.len);
-
 	return label.val.tag == VALUE_STRING && label.key.len <= LABEL_KEY_MAX &&
 	    strlen(key) == label.key.len && !source_matches("*[!-_./A-Za-z0-9]*", key) &&
-	    !source_matches(OWNERSHIP_LABELS, key);
+	    !source_matches(UNCOPIED_LABELS, key);
 }
 
 static void
@@ -153,7 +155,7 @@ metadata_read(const struct importer *importer, struct item *item)
 	struct source_field metadata = source_get(item->object, "metadata");
 	struct source_field labels = source_get(metadata, "labels");
 	struct arena *arena = item->t.arena;
-	VEC(struct value_pair) copied = { 0 };
+	VEC(struct value_pair) copied = { 0 }, ownership = { 0 };
 
 	source_use(source_get(item->object, "apiVersion"));
 	source_use(source_get(item->object, "status"));
@@ -166,12 +168,17 @@ metadata_read(const struct importer *importer, struct item *item)
 	    item->namespace[0] == '\0' ? "" : "/", source_peek(source_get(metadata, "name")));
 	for (uint32_t i = 0; labels.value.tag == VALUE_OBJECT && i < labels.value.len; i++) {
 		struct value_pair label = labels.value.pairs[i];
+		const char *key = arena_strndup(arena, label.key.text, label.key.len);
 
-		if (!label_is_copied(arena, label))
+		if (!label_is_copied(key, label))
 			continue;
 		source_use(source_at(labels, i));
-		avec_push(arena, &copied, label);
+		if (source_matches(OWNERSHIP_LABELS, key))
+			avec_push(arena, &ownership, label);
+		else
+			avec_push(arena, &copied, label);
 	}
+	item->ownership_labels = value_object_sorted(ownership.items, ownership.n);
 	item->labels = copied.n == 0 ? VALUE_UNDEF : value_object_sorted(copied.items, copied.n);
 }
 
@@ -208,8 +215,8 @@ resource_build(struct run *run, struct item *item)
 	if (t->schedule.n != 0)
 		translation_set(t, "settings/schedule",
 		    value_array(t->schedule.items, t->schedule.n));
-	if (run->importer->as_targets && value_defined(item->labels))
-		translation_set(t, "labels", item->labels);
+	if (item->ownership_labels.len != 0)
+		translation_set(t, "labels", item->ownership_labels);
 	item->resource = manifest_build(arena,
 	    &(struct manifest){ .kind = item->kind,
 		.name = resource_name(run, item),
@@ -229,9 +236,13 @@ resource_check(struct run *run, struct item *item)
 	struct arena *arena = item->t.arena;
 	struct value resource = value_merge(arena, item->resource,
 	    value_nest(arena, STR("metadata/namespace"), value_string_c("default")));
+	size_t n_omitted = resource_labels_merge(arena, resource).omitted.n;
 	struct diag diag = { 0 };
 	struct state_key parts;
 
+	if (n_omitted != 0)
+		source_note(source_get(source_get(item->object, "metadata"), "labels"),
+		    "too many or too long; rules do not see the %zu longest", n_omitted);
 	if (custom_resource_to_spec(arena, item->kind, resource, str_from_c(importer->region),
 		value_nest(arena, STR("agent"), value_string_c(importer->agent)), &item->key,
 		&item->spec, &diag) != OK ||

@@ -110,6 +110,7 @@ def test_hpa_with_every_metric_type():
     (resource,), notes = run_import(manifest("hpa.yaml"))
     assert resource["metadata"] == {"name": "api", "labels": {"team": "no"}}
     assert resource["spec"] == {
+        "labels": {"app.kubernetes.io/instance": "store"},
         "scaleTargetRef": manifest("hpa.yaml")["spec"]["scaleTargetRef"],
         "mode": "observe",
         "min": 2,
@@ -268,6 +269,18 @@ def test_activation_threshold_decides_between_zero_and_one():
     spec = target_spec(scaled_object(CPU, trigger("redis", listName="a")))
     assert [recommendation(spec, 1, cpu_avg=0.1, redis=n) for n in (0, 1)] == [0, 1]
     assert target_spec(scaled_object(CPU))["min"] == 1
+
+
+def test_rules_see_the_same_labels_in_both_formats():
+    own, of_tools = {"tier": "critical", "example.com/empty": ""}, {"helm.sh/chart": "web-1.0"}
+    source = hpa()
+    source["metadata"]["labels"] = own | of_tools | {"applied-by": "shop"}
+    (resource,), notes = run_import(source)
+    assert (resource["metadata"]["labels"], resource["spec"]["labels"]) == (own, of_tools)
+    assert target_spec(source)["labels"] == own | of_tools
+    assert "applied-by" in notes
+    source["metadata"]["labels"] = {f"label-{i}": "" for i in range(300)}
+    assert "rules do not see the 44 longest" in run_import(source)[1]
 
 
 def test_directory_as_targets():
