@@ -134,6 +134,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/operator/rule_files.h \
 	src/agent/operator/status.c \
 	src/agent/operator/status.h \
+	src/agent/operator/status_change.c \
+	src/agent/operator/status_change.h \
 	src/agent/operator/status_writer.c \
 	src/agent/operator/status_writer.h \
 	src/agent/operator/stored_json.c \

@@ -24,6 +24,7 @@ agent_tests = \
 	tests/unit/agent/kubernetes/test_removal_plan \
 	tests/unit/agent/kubernetes/test_stopping_pods \
 	tests/unit/agent/polled_metrics/test_backend_flow \
+	tests/unit/agent/operator/test_status_change \
 	tests/unit/agent/state/test_bundle_cache \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/state/test_state_store \
@@ -50,6 +51,7 @@ tests_unit_agent_ingest_test_exporter_samples_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_removal_plan_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_stopping_pods_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_operator_test_status_change_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_lease_SOURCES = \
 	tests/unit/agent/actuator/test_lease.c tests/unit/agent/fixture.c
