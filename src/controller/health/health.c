@@ -473,6 +473,12 @@ health_awaits_tick(const struct health *health, struct str key)
 	return exists;
 }
 
+size_t
+health_find_causes(const struct health *health, struct str key, struct str ret[HEALTH_CAUSES_MAX])
+{
+	return outages_find_causes(&health->outages, key, ret);
+}
+
 /* Reports */
 
 struct value

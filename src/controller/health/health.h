@@ -107,6 +107,13 @@ bool health_agent_is_gone(const struct health *health, const struct wire_problem
  * yet. Does not invalidate the list. */
 bool health_awaits_tick(const struct health *health, struct str key);
 
+enum { HEALTH_CAUSES_MAX = 2 }; /* a service, and the open circuit in front of it */
+
+/* Stores the keys of the objects whose `callee_in_trouble` or `circuit_open` is listed in place of
+ * this target's symptoms, and returns their number. Does not invalidate the list. */
+size_t health_find_causes(const struct health *health, struct str key,
+    struct str ret[HEALTH_CAUSES_MAX]);
+
 struct health_report { /* the part of the list that one user sees */
 	const char *status; /* healthy, degraded, critical or unknown */
 	int64_t healthy_since_s; /* Unix time; 0 unless healthy */

@@ -41,6 +41,7 @@ struct outage { /* of one service, as one namespace sees it */
 	VEC(struct str) callers; /* their names */
 	const struct problem *own[ARRAY_LEN(symptoms)]; /* of the service itself */
 	struct problem *open_circuit;
+	struct str circuit; /* its key, which outlives the scan */
 	bool hides_problem, hides_caller;
 };
 
@@ -435,8 +436,10 @@ hide_all(struct grouping *g, struct problem *listed, size_t n)
 			continue;
 		outage = service_get(&g->next.by_service,
 		    find_service(g, problem->key, problem->key));
-		if (outage != NULL && outage->open_circuit == NULL)
-			outage->open_circuit = problem;
+		if (outage == NULL || outage->open_circuit != NULL)
+			continue;
+		outage->open_circuit = problem;
+		outage->circuit = str_copy(g->next.arena, problem->key);
 	}
 	return n_kept;
 }
@@ -474,4 +477,19 @@ outages_affect(const struct outages *outages, struct str key)
 	const struct wait *wait = map_get(&outages->waits, key);
 
 	return wait != NULL && wait->hides_problem;
+}
+
+size_t
+outages_find_causes(const struct outages *outages, struct str key,
+    struct str ret[HEALTH_CAUSES_MAX])
+{
+	const struct wait *wait = map_get(&outages->waits, key);
+	size_t n = 0;
+
+	if (wait == NULL || !wait->hides_problem)
+		return 0;
+	ret[n++] = wait->outage->subject;
+	if (wait->outage->circuit.len != 0 && !str_eq(wait->outage->circuit, ret[0]))
+		ret[n++] = wait->outage->circuit;
+	return n;
 }

@@ -28,3 +28,8 @@ size_t outages_group(struct outages *outages, struct health_scan *scan, struct p
 
 /* Returns true if a problem of this target is hidden, because it waits for a callee. */
 bool outages_affect(const struct outages *outages, struct str key);
+
+/* Stores the keys of the objects whose problem can take the place of this target's hidden ones, and
+ * returns their number. They are in the target's namespace. */
+size_t outages_find_causes(const struct outages *outages, struct str key,
+    struct str ret[HEALTH_CAUSES_MAX]);
