@@ -11,10 +11,6 @@ data:
     if conditions.Ready == nil or status.observedGeneration ~= obj.metadata.generation then
       return {status = "Progressing", message = "Waiting for Regent to sync the spec"}
     end
-    -- A target that only observes cannot harm its application.
-    if obj.spec.mode == "observe" then
-      conditions.SignalsAvailable = nil
-    end
 
     -- The first rule that matches decides.
     local rules = {
@@ -23,13 +19,19 @@ data:
       {type = "Ready", status = "False", health = "Degraded"},
       {type = "Ready", status = "Unknown", health = "Degraded"},
       {type = "Paused", status = "True", health = "Suspended"},
-      {type = "SignalsAvailable", status = "False", health = "Degraded"},
-      {type = "Failing", status = "True", health = "Degraded"},
     }
     for _, rule in ipairs(rules) do
       local condition = conditions[rule.type]
       if condition and (condition.status == rule.status or condition.reason == rule.reason) then
         return {status = rule.health, message = condition.message}
+      end
+    end
+    -- Other problems, such as a warning or a high load, are no fault of the manifest. A target
+    -- that only observes cannot harm its application.
+    local faults = {metrics_lost = true, query_failing = true, policy_failing = true}
+    for _, problem in ipairs(status.problems or {}) do
+      if faults[problem.type] and obj.spec.mode ~= "observe" then
+        return {status = "Degraded", message = problem.summary .. ". " .. problem.cause}
       end
     end
     return {status = "Healthy", message = status.reason or conditions.Ready.message}

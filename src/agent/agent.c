@@ -277,8 +277,8 @@ agent_open(struct agent *agent, const struct agent_config *config, struct diag *
 	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers, agent->actuator,
 	    on_state_changed, agent);
 	agent_sync_on_pod_cpu(agent->sync, on_pod_cpu);
-	agent->operator= operator_new(runtime, agent->state, agent->kubernetes,
-	    agent->polled_metrics, agent->actuator, agent->sync);
+	agent->operator= operator_new(runtime, agent->state, agent->kubernetes, agent->actuator,
+	    agent->sync);
 	e = agent_listeners_open(runtime, agent->state, agent->breakers, agent->ingest, agent->api,
 	    agent->envoy, agent->sync, &agent->listeners, diag);
 	if (e == OK)

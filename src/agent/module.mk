@@ -119,6 +119,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/operator/cause.h \
 	src/agent/operator/claims.c \
 	src/agent/operator/claims.h \
+	src/agent/operator/health.c \
+	src/agent/operator/health.h \
 	src/agent/operator/internal.h \
 	src/agent/operator/namespace_bundle.c \
 	src/agent/operator/namespace_bundle.h \

@@ -404,7 +404,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 	    c->rpc);
 	c->notifier = notifier_start(rt, c->replica, c->rpc, c->health);
 	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows, c->prometheus, c->registry,
-	    c->leases, c->enrollment, c->bundles, evaluator_status_cache(c->evaluator));
+	    c->leases, c->enrollment, c->bundles, evaluator_status_cache(c->evaluator), c->health);
 	c->dashboard = dashboard_new(rt, c->replica, c->rpc, evaluator_status_cache(c->evaluator),
 	    c->registry, c->health, windows_blocks(c->windows));
 	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment, c->opa_api,

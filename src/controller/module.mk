@@ -142,6 +142,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/membership.c \
 	src/controller/handlers/regions.c \
 	src/controller/handlers/replay.c \
+	src/controller/handlers/resource_health.c \
+	src/controller/handlers/resource_health.h \
 	src/controller/handlers/resources.c \
 	src/controller/handlers/revocations.c \
 	src/controller/handlers/roles.c \

@@ -59,11 +59,25 @@ resource_owns_row(const struct resource *r)
 	return manager != NULL && str_eq_c(manager->uid, r->uid);
 }
 
+uint64_t
+labels_hash(struct value labels)
+{
+	return labels.tag == VALUE_OBJECT && labels.len != 0 ? value_hash(labels) : 0;
+}
+
 bool
 resource_is_synced(const struct resource *r)
 {
-	return resource_owns_row(r) &&
-	    claim_manager(r->type, str_from_c(r->key))->generation == r->generation;
+	const struct state_cache *cache = r->type->op->cache;
+	struct str key;
+
+	if (!resource_owns_row(r))
+		return false;
+	key = str_from_c(r->key);
+	return claim_manager(r->type, key)->generation == r->generation &&
+	    labels_hash(r->type->kind == KIND_TARGET ?
+		    state_cache_target(cache, key)->spec.labels :
+		    state_cache_circuit(cache, key)->spec.labels) == r->merged_labels;
 }
 
 /* Returns the resource that wrote the row `key`, if it still exists and claims the row. */

@@ -13,7 +13,7 @@ const struct row_manager *claim_manager(const struct resource_type *type, struct
 /* Returns true if the cached row came from any generation of the resource. */
 bool resource_owns_row(const struct resource *r);
 
-/* Returns true if the cached row came from the resource's current generation. */
+/* Returns true if the cached row came from the resource's current generation and labels. */
 bool resource_is_synced(const struct resource *r);
 
 /* Sends the commands that make the rows match the resources. */
@@ -24,3 +24,6 @@ bool claims_allow_scaling(struct kube_operator *op, struct str key);
 
 /* Frees all claims. */
 void claims_close(struct kube_operator *op);
+
+/* Returns a hash of a map of labels. An empty map and an undefined one have the same. */
+uint64_t labels_hash(struct value labels);

@@ -4,6 +4,7 @@
 #include "agent/operator/cause.h"
 #include "agent/operator/operator.h"
 #include "agent/operator/retry.h"
+#include "agent/operator/status_change.h"
 #include "api/row/scaling_spec.h"
 #include "base/fair_queue.h"
 #include "kubernetes/client/informer.h"
@@ -14,9 +15,9 @@
 #define REASON_SET_BY_RULE "SetByRule"
 
 enum {
-	RESOURCE_SPEC_MAX = 32 << 10, /* Bytes of JSON. The controllers accept less. */
+	RESOURCE_SPEC_MAX = 48 << 10, /* Bytes of JSON, with the labels. It must fit a row. */
 	RULE_SET_SPEC_MAX = 128 << 10, /* Bytes of JSON. */
-	RESOURCE_STATUS_MAX = 32 << 10, /* A larger status was written by another program. */
+	RESOURCE_STATUS_MAX = 64 << 10, /* A larger status was written by another program. */
 	RESOURCE_EVENTS_MAX = 8, /* Recent Events per resource whose repeats are counted. */
 	APPROVAL_DIGITS = 12, /* Of a SHA-256, which name the content that is approved. */
 	NAMESPACE_COMMANDS_MAX = 3, /* In flight for the bundles of all namespaces. */
@@ -53,6 +54,15 @@ struct bundle_member {
 	struct cause failure; /* One of its rules fails at run time. */
 };
 
+/* What the leader's latest tick has found for a target or circuit. */
+struct tick_report {
+	bool known;
+	char *reason; /* NULL if the row has the latest one. */
+	uint64_t decided; /* Revision of the decision that `reason` follows. */
+	struct cause limit; /* Of the condition Limited. */
+	bool is_limited_by_rule; /* That cause names a rule. */
+};
+
 struct resource {
 	struct resource_type *type;
 	char *id; /* "ScalingTarget shop/web" */
@@ -62,6 +72,9 @@ struct resource {
 	/* The region for a PolicyBundle. NULL for a RuleSet, or if none can be formed. */
 	char *key;
 	char *spec, *status; /* JSON or NULL. The spec of a target or circuit is converted. */
+	/* A change of labels raises no generation, so these hashes stand in for one. */
+	uint64_t metadata_labels, merged_labels;
+	struct cause overridden_labels, omitted_labels; /* As in struct resource_labels. */
 	char approval[APPROVAL_DIGITS + 1]; /* The value of APPROVE_ANNOTATION, or "". */
 	bool passive; /* The spec forbids scaling. */
 	bool too_large; /* The informer has skipped its spec and status. */
@@ -72,15 +85,18 @@ struct resource {
 	struct cause rejected; /* The controllers did not accept this generation. */
 	struct retry sync_retry;
 
-	/* The results of the latest tick and scaling, for a target. */
-	struct cause signals, limit, scale_failure;
+	struct tick_report tick;
+	char *health; /* JSON of the status fields about problems and rules; NULL until reported. */
+	struct cause scale_failure; /* Of a target's latest scaling. */
 	int64_t scaled_ns; /* Unix time, or 0 before this process has scaled it. */
 
 	struct bundle_progress progress;
 	struct bundle_member rules;
 
 	/* The status writer. */
-	struct fair_item item;
+	struct fair_item item, details_item;
+	bool has_new_details; /* Nothing else differs, and they wait for `details_pace`. */
+	struct details_pace details_pace;
 	uint64_t compared; /* status_inputs() when the status last matched, or 0. */
 	struct k8s_call *call; /* One request at a time, for the status or an Event. */
 	char *replaced; /* The status that `call` replaces. */
@@ -123,7 +139,6 @@ struct kube_operator {
 	struct connectivity *connectivity;
 	struct k8s_client *client;
 	struct workloads *workloads;
-	const struct polled_metrics *polled_metrics;
 	struct actuator *actuator;
 	struct agent_sync *sync;
 	struct net_timer *timer;
@@ -138,10 +153,14 @@ struct kube_operator {
 	/* The poll of the leader, which also shows that this agent may write. */
 	bool polling, authorized;
 	int64_t poll_due_ns; /* Monotonic. */
+	int64_t answer_due_ns; /* Monotonic time at which the first unanswered poll was due. */
 	struct cause refusal;
+	struct cause stall; /* The leader is reachable, but its results are not current. */
 
 	struct fair_queue commands, turns, writes; /* Of claims, of namespaces, and of resources. */
+	struct fair_queue detail_writes; /* Of resources. It is served after `writes`. */
 	unsigned n_commands, n_turns, n_writes; /* In flight. */
 	unsigned write_budget; /* Requests that may still start before the next pass. */
+	unsigned detail_budget; /* Those of them that may be for `detail_writes`. */
 	struct ratelimited_warning command_warning, write_warning;
 };

@@ -16,6 +16,7 @@
 
 #include "agent/operator/authority.h"
 #include "agent/operator/bundle_progress.h"
+#include "agent/operator/health.h"
 #include "agent/operator/rule_files.h"
 #include "agent/operator/stored_json.h"
 #include "agent/operator/sync_result.h"
@@ -494,6 +495,8 @@ describe_member(const struct turn *t, struct resource *r)
 	if (r->rules.is_delivered && t->b->removal_failure.cause.reason != NULL)
 		describe_removal_failure(t, r);
 	r->rules.is_in_effect = part != NULL && str_eq(t->active.sha256, t->source.sha256);
+	resource_set_health(r, t->state.health,
+	    part == NULL || t->state.is_manual ? value_object_from(NULL, 0) : part->files);
 	cause_clear(&r->rules.failure);
 	for (uint32_t i = 0; part != NULL && !t->state.is_manual && i < part->files.len; i++) {
 		struct value text = value_get(t->state.failures, part->files.pairs[i].key);

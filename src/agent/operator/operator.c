@@ -4,23 +4,27 @@
 #include "agent/operator/authority.h"
 #include "agent/operator/cause.h"
 #include "agent/operator/claims.h"
+#include "agent/operator/health.h"
 #include "agent/operator/internal.h"
 #include "agent/operator/namespace_bundle.h"
 #include "agent/operator/policy_bundle.h"
 #include "agent/operator/resources.h"
 #include "agent/operator/status_writer.h"
+#include "base/region_key.h"
 #include "decision/pipeline/pipeline.h"
 
 enum {
 	PASS_MS = 1000,
 	POLL_TARGETS_PER_S = 500, /* A large region is polled less often. */
 	POLL_REFUSED_S = 5,
+	POLL_OVERDUE_S = 45, /* After this, the results of the last poll are not current. */
 };
 
 static struct resource *
-find_target(const struct kube_operator *op, struct str key)
+find_owner(const struct kube_operator *op, struct str key)
 {
-	const struct row_manager *manager = claim_manager(&op->types[KIND_TARGET], key);
+	enum resource_kind kind = region_key_is_circuit(key) ? KIND_CIRCUIT : KIND_TARGET;
+	const struct row_manager *manager = claim_manager(&op->types[kind], key);
 	struct resource *r = manager == NULL ? NULL : map_get(&op->resources, manager->resource);
 
 	return r != NULL && resource_owns_row(r) ? r : NULL;
@@ -31,56 +35,69 @@ find_target(const struct kube_operator *op, struct str key)
 /* Sets the cause of the condition Limited. Guards that only delay a change are left out,
  * because they come and go with every fluctuation of the load. */
 static void
-set_limit(struct resource *r, const struct wire_target_health *health)
+set_limit(struct resource *r, const struct wire_object_status *tick)
 {
-	static const char *const guards[][3] = {
-		{ "budget", "BudgetExhausted",
-		    "a budget has no room for more replicas of the target" },
-		{ "scale_out_check", "NoHelp", "the last scale-out has not helped so far" },
-		{ "freeze", "CircuitOpen", "an open circuit blocks scale-in" },
-	};
-	const struct row_target *row = state_cache_target(r->type->op->cache, health->key);
+	const struct row_target *row = state_cache_target(r->type->op->cache, tick->key);
+	bool needs_more = tick->proposed > row->desired;
+	bool is_at_max = str_eq_c(tick->guard, "schedule") ?
+	    needs_more :
+	    row->desired >= row->spec.max && tick->proposed > row->spec.max;
+	struct cause *limit = &r->tick.limit;
 
-	cause_clear(&r->limit);
-	if (row->size == ROW_SIZE_HELD)
-		cause_set(&r->limit, "Held", "%s", pipeline_size_text(row->size));
-	else if (health->rule.len != 0)
-		cause_set(&r->limit,
-		    health->proposed > row->desired ? "CappedByRule" : REASON_SET_BY_RULE, STR_FMT,
-		    STR_ARG(health->rule));
-	else if (str_eq_c(health->guard, "schedule") ?
-		health->proposed > row->desired :
-		row->desired >= row->spec.max && health->proposed > row->spec.max)
-		cause_set(&r->limit, "MaxReplicas", "the policy proposes more than max");
-	for (size_t i = 0; i < ARRAY_LEN(guards); i++)
-		if (str_eq_c(health->guard, guards[i][0]))
-			cause_set(&r->limit, guards[i][1], "%s", guards[i][2]);
+	cause_clear(limit);
+	r->tick.is_limited_by_rule = false;
+	if (str_eq_c(tick->guard, "scale_out_check")) {
+		cause_set(limit, "NoHelp", "the last scale-out has not helped so far");
+	} else if (str_eq_c(tick->guard, "freeze")) {
+		cause_set(limit, "CircuitOpen", "an open circuit blocks scale-in");
+	} else if (row->size == ROW_SIZE_HELD) {
+		cause_set(limit, "Held", "%s", pipeline_size_text(row->size));
+	} else if (tick->rule.len != 0) {
+		r->tick.is_limited_by_rule = true;
+		cause_set(limit,
+		    str_eq_c(tick->guard, "budget") ? "BudgetExhausted" :
+			needs_more		    ? "CappedByRule" :
+						      REASON_SET_BY_RULE,
+		    STR_FMT, STR_ARG(tick->rule));
+	} else if (str_eq_c(tick->guard, "budget")) {
+		cause_set(limit, "BudgetExhausted",
+		    "a budget has no room for more replicas of the target");
+	} else if (is_at_max) {
+		cause_set(limit, "MaxReplicas", "the policy proposes more than max");
+	}
 }
 
 static void
-store_health(struct kube_operator *op, struct value item)
+store_object(struct kube_operator *op, struct value item)
 {
-	static const char *const reasons[] = { "Available", "MissingMetrics", "PolicyFailed" };
-	struct wire_target_health health;
-	const char *error, *hpa_reason;
+	struct wire_object_status tick;
 	struct resource *r;
 
-	wire_target_health_read(item, &health);
-	r = health.key.len == 0 ? NULL : find_target(op, health.key);
-	error = r == NULL ? NULL :
-			    polled_metrics_error(op->polled_metrics, health.key, &hpa_reason);
-	if (error != NULL && !str_eq_c(health.signals, "PolicyFailed")) {
-		health.signals = STR("MissingMetrics");
-		health.detail = str_from_c(error);
-	}
-	/* A tick on windows that are still filling says nothing about the load. */
-	for (size_t i = 0; r != NULL && i < ARRAY_LEN(reasons); i++) {
-		if (!str_eq_c(health.signals, reasons[i]))
-			continue;
-		cause_set(&r->signals, reasons[i], STR_FMT,
-		    STR_ARG(health.detail.p == NULL ? STR("") : health.detail));
-		set_limit(r, &health);
-	}
+	wire_object_status_read(item, &tick);
+	r = tick.key.len == 0 ? NULL : find_owner(op, tick.key);
+	if (r == NULL)
+		return;
+	mem_free(r->tick.reason);
+	r->tick.reason = tick.reason.len == 0 ? NULL : mem_memdup0(tick.reason.p, tick.reason.len);
+	r->tick.decided = tick.decided;
+	r->tick.known = true;
+	resource_set_health(r, tick.health, VALUE_UNDEF);
+	if (r->type->kind == KIND_TARGET)
+		set_limit(r, &tick);
+}
+
+/* An outage has its own reason, and must not count as the time in which polls have failed. */
+static void
+check_poll_overdue(struct kube_operator *op)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	if (op->answer_due_ns == 0 || connectivity_is_disconnected(op->connectivity) ||
+	    !connectivity_has_leader(op->connectivity))
+		op->answer_due_ns = now_ns;
+	if (now_ns - op->answer_due_ns > POLL_OVERDUE_S * NS_PER_S)
+		cause_set(&op->stall, "SyncFailed",
+		    "the leader does not answer the agent's polls, so this status may be outdated");
 }
 
 static void poll_leader(struct kube_operator *op, struct str cursor);
@@ -105,14 +122,22 @@ on_polled(void *arg, enum err e, const char *text, struct value result)
 	op->authorized = true;
 	cause_clear(&op->refusal);
 	wire_resource_status_read(result, &state);
-	for (uint32_t i = 0; state.targets.tag == VALUE_ARRAY && i < state.targets.len; i++)
-		store_health(op, state.targets.items[i]);
+	op->answer_due_ns = op->poll_due_ns;
+	cause_clear(&op->stall);
+	if (state.is_stalled)
+		cause_set(&op->stall, "DecisionsStalled",
+		    "the controllers make no decisions; their administrator finds the cause in "
+		    "`regent status`");
+	for (uint32_t i = 0; state.objects.tag == VALUE_ARRAY && i < state.objects.len; i++)
+		store_object(op, state.objects.items[i]);
 	namespace_bundles_compare(op, state.namespaces);
 	if (policy_bundle_may_reconcile(op)) {
 		if (op->needs_election) /* An updated resource must not look deleted. */
 			resources_elect(op);
 		policy_bundle_reconcile(op, &state);
 	}
+	if (op->bundle.owner != NULL)
+		resource_set_health(op->bundle.owner, state.health, VALUE_UNDEF);
 	if (state.next.len != 0)
 		poll_leader(op, state.next);
 }
@@ -143,7 +168,7 @@ on_scaled(void *arg, struct str key, uint64_t from, uint64_t to, const char *err
 {
 	struct kube_operator *op = arg;
 	const struct row_target *row = state_cache_target(op->cache, key);
-	struct resource *r = find_target(op, key);
+	struct resource *r = find_owner(op, key);
 	struct buf message = { 0 };
 
 	if (r == NULL)
@@ -191,6 +216,7 @@ run_pass(void *data)
 		resources_elect(op);
 	if (!op->polling && clock_mono_ns() >= op->poll_due_ns)
 		poll_leader(op, STR(""));
+	check_poll_overdue(op);
 	claims_reconcile(op);
 	namespace_bundles_reconcile(op);
 	status_writer_run(op);
@@ -198,8 +224,7 @@ run_pass(void *data)
 
 struct kube_operator *
 operator_new(const struct agent_runtime *runtime, const struct agent_state *state,
-    struct agent_kubernetes *kubernetes, const struct polled_metrics *polled_metrics,
-    struct actuator *actuator, struct agent_sync *sync)
+    struct agent_kubernetes *kubernetes, struct actuator *actuator, struct agent_sync *sync)
 {
 	const char *group = agent_failover_group(runtime->config);
 	struct kube_operator *op;
@@ -216,7 +241,6 @@ operator_new(const struct agent_runtime *runtime, const struct agent_state *stat
 		.client = agent_kubernetes_client(kubernetes),
 		.workloads = agent_kubernetes_workloads(kubernetes),
 		.actuator = actuator,
-		.polled_metrics = polled_metrics,
 		.sync = sync,
 		.next_event = runtime->epoch,
 		.command_warning.log = daemon_log_warning,
@@ -224,6 +248,7 @@ operator_new(const struct agent_runtime *runtime, const struct agent_state *stat
 	fair_queue_init(&op->commands);
 	fair_queue_init(&op->turns);
 	fair_queue_init(&op->writes);
+	fair_queue_init(&op->detail_writes);
 	resources_open(op, agent_kubernetes_namespaces(kubernetes));
 	actuator_set_supervisor(actuator, (struct actuator_supervisor){ may_scale, on_scaled, op });
 	op->timer = net_timer_new(runtime->loop, run_pass, op);
@@ -245,6 +270,8 @@ operator_free(struct kube_operator *op)
 	fair_queue_fini(&op->commands);
 	fair_queue_fini(&op->turns);
 	fair_queue_fini(&op->writes);
+	fair_queue_fini(&op->detail_writes);
+	cause_clear(&op->stall);
 	cause_clear(&op->refusal);
 	mem_free(op);
 }

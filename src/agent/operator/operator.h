@@ -11,11 +11,12 @@
  * 4. A rejected spec leaves the resource's last accepted one in effect.
  * 5. Of the agents in a failover group, only the active one writes. The others watch the
  *    resources, so that they can take over at once.
+ * 6. A status that is not current says so, and claims nothing about problems or limits.
  *
  * Each file of this folder calls only those in earlier lines:
  *
- *   cause.c, retry.c, stored_json.c, authority.c, rule_files.c
- *   sync_result.c
+ *   cause.c, retry.c, stored_json.c, authority.c, rule_files.c, status_change.c
+ *   sync_result.c, health.c
  *   bundle_progress.c
  *   claims.c, policy_bundle.c, namespace_bundle.c
  *   status.c
@@ -27,7 +28,6 @@
 #pragma once
 
 #include "agent/kubernetes/kubernetes.h"
-#include "agent/polled_metrics/polled_metrics.h"
 #include "agent/sync/sync.h"
 
 struct kube_operator;
@@ -35,8 +35,7 @@ struct kube_operator;
 /* Starts watching the custom resources. Returns NULL without kubernetes-resources.
  * Borrows its arguments. */
 struct kube_operator *operator_new(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct agent_kubernetes *kubernetes,
-    const struct polled_metrics *polled_metrics, struct actuator *actuator,
+    const struct agent_state *state, struct agent_kubernetes *kubernetes, struct actuator *actuator,
     struct agent_sync *sync);
 
 /* Cancels all requests and frees the operator. Accepts NULL. */

@@ -12,6 +12,9 @@
 #include "agent/operator/status.h"
 #include "agent/operator/status_writer.h"
 #include "agent/operator/stored_json.h"
+#include "kubernetes/resources/labels.h"
+
+enum { LABELS_NAMED_MAX = 3 }; /* In a message. The others are counted. */
 
 /* -- Informers -------------------------------------------------------------- */
 
@@ -54,9 +57,11 @@ resource_release(struct resource *r, bool deleted)
 static void
 resource_free(struct resource *r)
 {
-	struct cause *causes[] = { &r->invalid, &r->excluded, &r->rejected, &r->signals, &r->limit,
-		&r->scale_failure, &r->progress.state, &r->rules.failure };
-	char *strings[] = { r->id, r->namespace, r->name, r->uid, r->key, r->spec, r->status };
+	struct cause *causes[] = { &r->invalid, &r->excluded, &r->rejected, &r->tick.limit,
+		&r->scale_failure, &r->progress.state, &r->rules.failure, &r->overridden_labels,
+		&r->omitted_labels };
+	char *strings[] = { r->id, r->namespace, r->name, r->uid, r->key, r->spec, r->status,
+		r->health, r->tick.reason };
 
 	if (r->type->kind == KIND_RULE_SET)
 		namespace_bundle_remove(r);
@@ -79,6 +84,39 @@ actuator_spec(const struct kube_operator *op, struct arena *arena)
 	    value_string_c(op->manager));
 }
 
+/* Returns a text such as "a, b, c and 2 more", in `arena`. */
+static const char *
+list_names(struct arena *arena, struct label_names names)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < MIN(names.n, (size_t)LABELS_NAMED_MAX); i++)
+		text = arena_printf(arena, "%s%s" STR_FMT, text, i == 0 ? "" : ", ",
+		    STR_ARG(names.items[i]));
+	if (names.n <= LABELS_NAMED_MAX)
+		return text;
+	return arena_printf(arena, "%s and %zu more", text, names.n - LABELS_NAMED_MAX);
+}
+
+static void
+resource_set_labels(struct resource *r, struct value object, struct arena *arena)
+{
+	struct resource_labels merged = resource_labels_merge(arena, object);
+
+	r->merged_labels = labels_hash(merged.labels);
+	cause_clear(&r->overridden_labels);
+	cause_clear(&r->omitted_labels);
+	if (merged.overridden.n != 0)
+		cause_set(&r->overridden_labels, "Synced",
+		    "the spec is in effect, but metadata.labels overrides spec.labels for %s",
+		    list_names(arena, merged.overridden));
+	if (merged.omitted.n != 0)
+		cause_set(&r->omitted_labels, "LimitExceeded",
+		    "They get at most %d labels with %d KiB, which leaves out the longest: %s.",
+		    SPEC_LABELS_MAX, RESOURCE_LABEL_BYTES_MAX >> 10,
+		    list_names(arena, merged.omitted));
+}
+
 static void
 resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 {
@@ -99,6 +137,8 @@ resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 		cause_set(&r->invalid, "InvalidSpec", "%s", diag.text);
 		return;
 	}
+	if (!r->type->is_bundle)
+		resource_set_labels(r, object, arena);
 	mem_free(r->key);
 	r->key = mem_memdup0(key.p, key.len);
 	row_target_spec_read(spec, &target);
@@ -189,15 +229,20 @@ on_upsert(void *owner, struct str key, struct value object)
 {
 	struct resource_type *type = owner;
 	struct resource *r = resource_get(type, key, object);
-	bool has_new_spec = object_generation(object) != r->generation || r->too_large;
+	uint64_t labels = type->is_bundle ? 0 : labels_hash(k8s_field(object, "metadata.labels"));
+	bool has_new_spec = object_generation(object) != r->generation ||
+	    labels != r->metadata_labels || r->too_large;
 	struct arena *arena = arena_new();
 
 	if (has_new_spec && type->kind == KIND_RULE_SET)
 		rule_set_set_spec(r, object);
 	else if (has_new_spec)
 		resource_set_spec(r, object, arena);
+	if (has_new_spec) /* Its author is waiting to see the effect. */
+		r->details_pace = (struct details_pace){ 0 };
 	resource_set_approval(r, object);
 	r->generation = object_generation(object);
+	r->metadata_labels = labels;
 	r->too_large = false;
 	r->compared = 0;
 	/* Only an agent that reaches the leader retracts an outage, so this one is cut off. */
@@ -264,7 +309,7 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 void
 resources_open(struct kube_operator *op, const char *namespaces)
 {
-	static const char *const fields[] = { "spec", "status",
+	static const char *const fields[] = { "spec", "status", "metadata.labels",
 		("metadata.annotations." APPROVE_ANNOTATION), NULL };
 	static const char *const names[KIND__COUNT][2] = {
 		[KIND_TARGET] = { "ScalingTarget", "scalingtargets" },
@@ -315,11 +360,13 @@ resources_forget_results(struct kube_operator *op)
 
 	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;) {
 		struct resource *r = entry->data;
-		struct cause *causes[] = { &r->rejected, &r->signals, &r->limit, &r->scale_failure,
+		struct cause *causes[] = { &r->rejected, &r->tick.limit, &r->scale_failure,
 			&r->progress.state, &r->rules.failure };
 
 		for (size_t k = 0; k < ARRAY_LEN(causes); k++)
 			cause_clear(causes[k]);
+		stored_json_set(&r->health, VALUE_UNDEF, 0);
+		r->tick.known = false;
 		status_writer_remove(r);
 		r->sync_retry = r->status_retry = (struct retry){ 0 };
 		r->scaled_ns = 0;

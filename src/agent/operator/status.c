@@ -1,7 +1,4 @@
-/* Computes the status of a custom resource, with Kubernetes conditions.
- *
- * Explanations contain measurements that change at every tick. They are written along
- * with other changes, but do not cause a write. */
+/* Computes the status of a custom resource, with Kubernetes conditions. */
 #include "agent/operator/status.h"
 
 #include <ctype.h>
@@ -9,10 +6,14 @@
 #include "agent/kubernetes/workloads.h"
 #include "agent/operator/authority.h"
 #include "agent/operator/claims.h"
+#include "agent/operator/health.h"
 #include "api/row/stop.h"
 #include "decision/pipeline/pipeline.h"
 
-enum { CONDITIONS_MAX = 4 };
+enum {
+	CONDITIONS_MAX = 4,
+	RECENT_DECISION_S = 15, /* The leader renews a reason this often. */
+};
 
 #define REASON_OUTAGE "ControllersUnreachable"
 
@@ -23,7 +24,8 @@ struct status_ctx {
 	struct value old;
 	struct value conditions[CONDITIONS_MAX];
 	size_t n_conditions;
-	const char *headline; /* Replaces the reason of the last decision, or NULL. */
+	const char *headline; /* Replaces the reason of the latest tick, or NULL. */
+	const char *staleness; /* The reason why the leader's results are not current, or NULL. */
 };
 
 static uint64_t
@@ -38,8 +40,9 @@ status_inputs(const struct resource *r)
 	const struct kube_operator *op = r->type->op;
 	struct str key = str_from_c(r->key == NULL ? "" : r->key);
 	const struct workload *w = workloads_get(op->workloads, key);
-	const struct cause *causes[] = { &r->excluded, &r->rejected, &r->signals, &r->limit,
-		&r->scale_failure, &r->progress.state, &r->rules.failure, &op->refusal };
+	const struct cause *causes[] = { &r->excluded, &r->rejected, &r->tick.limit,
+		&r->scale_failure, &r->progress.state, &r->rules.failure, &op->refusal,
+		&op->stall };
 	uint64_t numbers[] = { state_cache_timeline(op->cache),
 		r->type->kind == KIND_TARGET ? state_cache_target(op->cache, key)->revision :
 					       state_cache_circuit(op->cache, key)->revision,
@@ -47,14 +50,15 @@ status_inputs(const struct resource *r)
 		r->type->kind == KIND_CIRCUIT && state_cache_circuit(op->cache, key)->stop.known,
 		r->elected, (uint64_t)r->scaled_ns, connectivity_is_disconnected(op->connectivity),
 		operator_may_write(op), w != NULL && w->observed, w == NULL ? 0 : w->requested,
-		w == NULL ? 0 : w->ready, r->progress.version, r->rules.is_in_effect };
+		w == NULL ? 0 : w->ready, r->progress.version, r->rules.is_in_effect, r->tick.known,
+		r->tick.decided };
 	uint64_t hash = hash_bytes(numbers, sizeof(numbers));
 
 	for (size_t i = 0; i < ARRAY_LEN(causes); i++)
 		hash = mix(mix(hash, causes[i]->reason), causes[i]->message);
 	if (w != NULL)
 		hash = mix(mix(hash, w->reason), w->message);
-	return mix(hash, r->progress.verdict);
+	return mix(mix(mix(hash, r->progress.verdict), r->tick.reason), r->health);
 }
 
 /* -- Conditions ------------------------------------------------------------- */
@@ -99,6 +103,11 @@ add_condition(struct status_ctx *c, const char *type, const char *status, const 
 {
 	struct value old = status_find_condition(c->old, str_from_c(type));
 
+	if (c->staleness != NULL && strcmp(type, "Ready") != 0) {
+		status = "Unknown";
+		reason = c->staleness;
+		message = "the agent has no current result from the controllers";
+	}
 	MUST(c->n_conditions < CONDITIONS_MAX);
 	c->conditions[c->n_conditions++] = OBJECT(c->arena, { "type", value_string_c(type) },
 	    { "status", value_string_c(status) }, { "reason", value_string_c(reason) },
@@ -126,7 +135,9 @@ keep_condition(struct status_ctx *c, const char *type)
 {
 	struct value old = status_find_condition(c->old, str_from_c(type));
 
-	if (value_defined(old))
+	if (c->staleness != NULL)
+		add_condition(c, type, "Unknown", c->staleness, "");
+	else if (value_defined(old))
 		c->conditions[c->n_conditions++] = old;
 }
 
@@ -147,12 +158,62 @@ add_sync_failure(struct status_ctx *c)
 			has_accepted_spec ? "; the last accepted spec stays in effect" : ""));
 		return true;
 	}
-	if (!connectivity_is_disconnected(c->op->connectivity))
-		return false;
-	add_notable(c, "Ready", "Unknown", REASON_OUTAGE,
-	    "the agent cannot reach a controller that has a leader, so no decisions are made and "
-	    "changes wait");
-	return true;
+	if (connectivity_is_disconnected(c->op->connectivity))
+		add_notable(c, "Ready", "Unknown", REASON_OUTAGE,
+		    "the agent cannot reach a controller that has a leader, so no decisions are "
+		    "made and changes wait");
+	else if (c->op->stall.reason != NULL)
+		add_notable(c, "Ready", "Unknown", c->op->stall.reason, c->op->stall.message);
+	return c->n_conditions != 0;
+}
+
+static const char *
+find_staleness(const struct kube_operator *op)
+{
+	if (connectivity_is_disconnected(op->connectivity))
+		return REASON_OUTAGE;
+	return op->refusal.reason != NULL ? op->refusal.reason : op->stall.reason;
+}
+
+static void
+add_synced(struct status_ctx *c)
+{
+	const char *overridden = c->r->overridden_labels.message;
+
+	add_condition(c, "Ready", "True", "Synced",
+	    overridden != NULL ? overridden : "the spec is in effect");
+}
+
+/* Adds the condition Healthy, and returns the fields about problems and rules. */
+static struct value
+add_health(struct status_ctx *c)
+{
+	struct value fields = resource_health_fields(c->r, c->old, c->arena);
+	struct value problems = k8s_array(fields, "problems");
+
+	if (c->r->health == NULL)
+		keep_condition(c, "Healthy");
+	else if (problems.len != 0 && problem_needs_attention(problems.items[0]))
+		add_condition(c, "Healthy", "False", problem_reason(problems.items[0], c->arena),
+		    problem_message(problems.items[0], c->arena));
+	else
+		add_condition(c, "Healthy", "True", "NoProblem", "no problem needs attention");
+	return c->staleness != NULL ? value_object_from(NULL, 0) : fields;
+}
+
+/* A row has the reason of the last decision, which may be days old. It is the latest one only if no
+ * tick has given another since, so an old one is not used before the leader has answered. */
+static struct value
+current_reason(const struct status_ctx *c, const struct row_last_decision *decided,
+    struct str of_decision)
+{
+	const struct tick_report *tick = &c->r->tick;
+
+	if (!tick->known && clock_wall_ns() - decided->time > RECENT_DECISION_S * NS_PER_S)
+		return VALUE_UNDEF;
+	if (tick->reason != NULL && decided->known && tick->decided >= decided->revision)
+		return value_string_c(tick->reason);
+	return row_text(of_decision);
 }
 
 static void
@@ -206,13 +267,14 @@ add_target_ready(struct status_ctx *c, const struct row_target *row, const struc
 	else if (failure->reason != NULL && !c->r->passive && w->requested != row->desired)
 		add_notable(c, "Ready", "False", failure->reason, failure->message);
 	else
-		add_condition(c, "Ready", "True", "Synced", "the spec is in effect");
+		add_synced(c);
 }
 
 static void
 add_target_conditions(struct status_ctx *c, const struct row_target *row, const struct workload *w)
 {
-	const struct resource *r = c->r;
+	const struct tick_report *tick = &c->r->tick;
+	const char *limit = tick->limit.message;
 
 	if (row->stop.known)
 		add_stop(c, &row->stop);
@@ -226,21 +288,18 @@ add_target_conditions(struct status_ctx *c, const struct row_target *row, const 
 	else
 		add_condition(c, "Paused", "False", "Active", "the policy decides");
 
-	if (r->signals.reason == NULL)
-		keep_condition(c, "SignalsAvailable");
-	else if (strcmp(r->signals.reason, "Available") == 0)
-		add_condition(c, "SignalsAvailable", "True", "Available", "no metric is missing");
-	else
-		add_notable(c, "SignalsAvailable", "False", r->signals.reason, r->signals.message);
-
+	/* The count is the row's. The poll's would arrive later, and then be no change. */
+	if (limit != NULL && tick->is_limited_by_rule)
+		limit = arena_printf(c->arena, "%llu replica%s: %s",
+		    (unsigned long long)row->desired, row->desired == 1 ? "" : "s", limit);
 	if (has_problem(w, "Limited"))
 		add_notable(c, "Limited", "True", w->reason, w->message);
-	else if (r->signals.reason == NULL)
+	else if (!tick->known)
 		keep_condition(c, "Limited");
-	else if (r->limit.reason != NULL)
+	else if (limit != NULL)
 		add_condition(c, "Limited",
-		    strcmp(r->limit.reason, REASON_SET_BY_RULE) == 0 ? "False" : "True",
-		    r->limit.reason, r->limit.message);
+		    strcmp(tick->limit.reason, REASON_SET_BY_RULE) == 0 ? "False" : "True",
+		    tick->limit.reason, limit);
 	else
 		add_condition(c, "Limited", "False", "WithinLimits", "no lasting limit applies");
 }
@@ -263,7 +322,7 @@ target_fields(struct status_ctx *c)
 		add_target_ready(c, row, w);
 	add_target_conditions(c, row, w);
 	return OBJECT(c->arena, { "key", value_string_c(c->r->key) },
-	    { "reason", row_text(row->reason) },
+	    { "reason", current_reason(c, &row->decided, row->reason) },
 	    { "bundleVersion", count_if(c, row->version != 0, row->version) },
 	    { "currentReplicas", count_if(c, w->observed, w->requested) },
 	    { "readyReplicas", count_if(c, w->observed, w->ready) },
@@ -276,7 +335,7 @@ circuit_fields(struct status_ctx *c)
 	const struct row_circuit *row = state_cache_circuit(c->op->cache, str_from_c(c->r->key));
 
 	if (c->n_conditions == 0)
-		add_condition(c, "Ready", "True", "Synced", "the spec is in effect");
+		add_synced(c);
 	if (row->stop.known)
 		add_stop(c, &row->stop);
 	else if (row->override.known)
@@ -284,7 +343,7 @@ circuit_fields(struct status_ctx *c)
 	else
 		add_condition(c, "Paused", "False", "Active", "the policy decides");
 	return OBJECT(c->arena, { "key", value_string_c(c->r->key) },
-	    { "reason", row_text(row->reason) },
+	    { "reason", current_reason(c, &row->decided, row->reason) },
 	    { "bundleVersion", count_if(c, row->version != 0, row->version) },
 	    { "state", k8s_field(pipeline_circuit_for_display(c->arena, row->raw), "state") });
 }
@@ -330,10 +389,6 @@ rule_set_fields(struct status_ctx *c)
 	/* An invalid RuleSet, too, waits for the state of its namespace. */
 	if (!value_defined(fields) || (c->r->progress.ready == NULL && operator_may_write(c->op)))
 		return VALUE_UNDEF;
-	if (rules->failure.reason == NULL)
-		add_condition(c, "Failing", "False", "NoFailure", "no rule fails at run time");
-	else
-		add_condition(c, "Failing", "True", rules->failure.reason, rules->failure.message);
 	if (is_ready && rules->failure.reason != NULL)
 		c->headline = rules->failure.message;
 	c->headline = single_line(c->arena, c->headline);
@@ -346,54 +401,77 @@ rule_set_fields(struct status_ctx *c)
 
 /* -- The whole status ------------------------------------------------------- */
 
-/* Returns the parts of a status whose change is worth a write. */
-static struct value
-significant_parts(struct arena *arena, struct value status)
+/* Returns the headline of an active bundle. It names the first rule that matches nothing, because
+ * a misspelled label causes no error. */
+static const char *
+with_unmatched_rule(const struct status_ctx *c, struct value status)
 {
-	struct value conditions = k8s_array(status, "conditions");
-	struct value *items = arena_array(arena, conditions.len, sizeof(*items));
+	struct value rules = k8s_array(status, "rules");
+	struct str reason;
+	uint32_t n = 0;
 
-	for (uint32_t i = 0; i < conditions.len; i++) {
-		struct str message = k8s_string(conditions.items[i], "message");
-		char *words = arena_alloc(arena, message.len + 1);
-		size_t n = 0;
+	if (value_defined(k8s_field(status, "emptyScope")))
+		return arena_printf(c->arena, "%s; it has no target or circuit to match",
+		    c->headline);
+	while (n < rules.len && k8s_u64(rules.items[n], "matches") == 0)
+		n++;
+	if (n == 0)
+		return c->headline;
+	reason = k8s_string(rules.items[0], "reason");
+	return arena_printf(c->arena,
+	    "%s; \"" STR_FMT "\" (" STR_FMT ":%llu) matches 0 of %llu objects%s", c->headline,
+	    STR_ARG(reason.len != 0 ? reason : k8s_string(rules.items[0], "rule")),
+	    STR_ARG(k8s_string(rules.items[0], "file")),
+	    (unsigned long long)k8s_u64(rules.items[0], "line"),
+	    (unsigned long long)k8s_u64(rules.items[0], "evaluated"),
+	    n == 1 ? "" : ", and other rules match none");
+}
 
-		for (size_t k = 0; k < message.len; k++)
-			if (strchr("0123456789.", message.p[k]) == NULL)
-				words[n++] = message.p[k];
-		items[i] = conditions.items[i];
-		if (n != 0 && !str_eq_c(k8s_string(items[i], "type"), "Ready"))
-			items[i] = value_object_with(arena, items[i], value_string_c("message"),
-			    value_string(str_from(words, n)));
-	}
-	return value_merge(arena,
-	    OBJECT(arena, { "conditions", value_set_from(items, conditions.len) },
-		{ "reason", value_bool(k8s_string(status, "reason").len != 0) }),
-	    status);
+/* Returns the fields of the resource's kind. They are empty if it manages nothing, and undefined
+ * while a result is pending. */
+static struct value
+kind_fields(struct status_ctx *c, bool has_failed)
+{
+	const struct resource *r = c->r;
+	struct value fields;
+
+	if (r == c->op->bundle.owner)
+		fields = bundle_fields(c);
+	else if (r->type->kind == KIND_RULE_SET)
+		fields = rule_set_fields(c);
+	else if (r->excluded.reason == NULL &&
+	    (has_failed ? resource_owns_row(r) : resource_is_synced(r)))
+		fields = r->type->kind == KIND_TARGET ? target_fields(c) : circuit_fields(c);
+	else
+		return value_object_from(NULL, 0);
+	if (!value_defined(fields))
+		return VALUE_UNDEF;
+	fields = value_merge(c->arena, fields, add_health(c));
+	if (r->type->is_bundle && !has_failed && strcmp(r->progress.ready, "True") == 0 &&
+	    r->rules.failure.reason == NULL)
+		c->headline = with_unmatched_rule(c, fields);
+	return fields;
 }
 
 struct value
 status_build(const struct resource *r, struct value old, struct arena *arena)
 {
-	struct status_ctx c = { .r = r, .op = r->type->op, .arena = arena, .old = old };
-	struct value status = value_object_from(NULL, 0);
-	bool failed = add_sync_failure(&c);
+	struct status_ctx c = { .r = r,
+		.op = r->type->op,
+		.arena = arena,
+		.old = old,
+		.staleness = find_staleness(r->type->op) };
+	struct value status;
 	struct str reason;
 
 	if (!operator_may_write(c.op) && c.op->refusal.reason == NULL &&
 	    !connectivity_is_disconnected(c.op->connectivity))
 		return VALUE_UNDEF;
-	if (r == c.op->bundle.owner)
-		status = bundle_fields(&c);
-	else if (r->type->kind == KIND_RULE_SET)
-		status = rule_set_fields(&c);
-	else if (r->excluded.reason == NULL &&
-	    (failed ? resource_owns_row(r) : resource_is_synced(r)))
-		status = r->type->kind == KIND_TARGET ? target_fields(&c) : circuit_fields(&c);
+	status = kind_fields(&c, add_sync_failure(&c));
 	if (!value_defined(status) || c.n_conditions == 0)
 		return VALUE_UNDEF;
 	reason = c.headline != NULL ? str_from_c(c.headline) : k8s_string(status, "reason");
-	status = value_merge(arena,
+	return value_merge(arena,
 	    OBJECT(arena, { "observedGeneration", wire_u64(arena, r->generation) },
 		{ "reason", reason.len == 0 ? VALUE_UNDEF : message_value(arena, reason) },
 		{ "lastScaleTime",
@@ -403,8 +481,4 @@ status_build(const struct resource *r, struct value old, struct arena *arena)
 		    value_array(arena_memdup(arena, c.conditions, sizeof(c.conditions)),
 			c.n_conditions) }),
 	    status);
-	return old.tag == VALUE_OBJECT &&
-		value_eq(significant_parts(arena, status), significant_parts(arena, old)) ?
-	    VALUE_UNDEF :
-	    status;
 }

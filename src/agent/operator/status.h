@@ -7,7 +7,7 @@
 uint64_t status_inputs(const struct resource *r);
 
 /* Returns the status that follows `old`, in `arena`. Returns undefined while a result is
- * pending, and if the difference is not worth a write. */
+ * pending. */
 struct value status_build(const struct resource *r, struct value old, struct arena *arena);
 
 /* Returns true if the status says that no controller can be reached. */

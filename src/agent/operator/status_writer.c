@@ -1,11 +1,17 @@
 /* Writes statuses and Events with server-side apply, at a limited rate. Events are best
- * effort, as everywhere in Kubernetes: one that fails is logged and not sent again. */
+ * effort, as everywhere in Kubernetes: one that fails is logged and not sent again.
+ *
+ * A status in which only the details have changed (status_change.h) waits for the resource's pace,
+ * and then in a second queue with a lower rate. It therefore never delays a size or an error. */
 #include "agent/operator/status_writer.h"
 
 #include "agent/operator/authority.h"
+#include "agent/operator/health.h"
 #include "agent/operator/retry.h"
 #include "agent/operator/status.h"
 #include "agent/operator/stored_json.h"
+#include "base/limit_events.h"
+#include "base/resource_limits.h"
 
 enum {
 	WRITES_PER_S = 100,
@@ -77,12 +83,41 @@ next_event(const struct resource *r)
 	return NULL;
 }
 
+/* Records an Event for each problem that has begun. */
+static void
+add_new_problems(struct resource *r, struct value old, struct value status, struct arena *arena)
+{
+	struct value before = k8s_array(old, "problems"), now = k8s_array(status, "problems");
+
+	for (uint32_t i = 0; i < now.len && problem_needs_attention(now.items[i]); i++) {
+		bool is_new = true;
+
+		for (uint32_t k = 0; is_new && k < before.len; k++)
+			is_new = !status_problem_is_same(arena, before.items[k], now.items[i]);
+		if (is_new)
+			status_writer_add_event(r, true,
+			    str_from_c(problem_reason(now.items[i], arena)),
+			    str_from_c(problem_message(now.items[i], arena)));
+	}
+}
+
+/* Returns true if a condition other than Ready needs no Event for its new reason. Ready has one for
+ * an outage, and so has each problem. */
+static bool
+is_uneventful(struct value before, struct value now, bool is_normal)
+{
+	if (is_normal)
+		return !value_defined(before) || str_eq_c(k8s_string(before, "status"), "Unknown");
+	return str_eq_c(k8s_string(now, "status"), "Unknown") ||
+	    str_eq_c(k8s_string(now, "type"), "Healthy");
+}
+
 /* Records an Event for each difference between two statuses that users follow. */
 static void
 add_transitions(struct resource *r, struct value old, struct value status, struct arena *arena)
 {
 	static const char *const normal[][2] = { { "Ready", "True" }, { "Paused", "False" },
-		{ "SignalsAvailable", "True" }, { "Limited", "False" }, { "Failing", "False" } };
+		{ "Limited", "False" }, { "Healthy", "True" } };
 	struct str state = k8s_string(status, "state"), old_state = k8s_string(old, "state");
 
 	for (size_t i = 0; i < ARRAY_LEN(normal); i++) {
@@ -93,7 +128,7 @@ add_transitions(struct resource *r, struct value old, struct value status, struc
 		/* Each version of a bundle, step of its rollout and error in its files counts. */
 		const char *compared = r->type->is_bundle && i == 0 ? "message" : "reason";
 
-		if (reason.len == 0 || (i != 0 && is_normal && !value_defined(before)) ||
+		if (reason.len == 0 || (i != 0 && is_uneventful(before, now, is_normal)) ||
 		    str_eq(k8s_string(now, compared), k8s_string(before, compared)))
 			continue;
 		status_writer_add_event(r,
@@ -101,6 +136,7 @@ add_transitions(struct resource *r, struct value old, struct value status, struc
 			!str_eq_c(reason, "RollingOut"),
 		    reason, k8s_string(now, "message"));
 	}
+	add_new_problems(r, old, status, arena);
 	if (state.len != 0 && old_state.len != 0 && !str_eq(state, old_state))
 		status_writer_add_event(r, str_eq_c(state, "open"), STR("StateChanged"),
 		    str_from_c(arena_printf(arena, "the circuit is " STR_FMT, STR_ARG(state))));
@@ -212,15 +248,45 @@ send_event(struct resource *r, struct resource_event *event, struct arena *arena
 		{ "lastTimestamp", status_time(arena, event->last_ns) }));
 }
 
+static bool
+has_new_version(struct value old, struct value status)
+{
+	return k8s_u64(old, "version") != k8s_u64(status, "version") ||
+	    k8s_u64(old, "bundleVersion") != k8s_u64(status, "bundleVersion");
+}
+
 static void
-send_status(struct resource *r, struct arena *arena)
+queue_details(struct resource *r)
+{
+	if (r->has_new_details && details_pace_allows(&r->details_pace, clock_mono_ns()))
+		fair_queue_push(&r->type->op->detail_writes, str_from_c(r->namespace),
+		    &r->details_item);
+}
+
+/* Writes the status if its state has changed, or with `is_turn_of_details` if anything has. */
+static void
+send_status(struct resource *r, bool is_turn_of_details, struct arena *arena)
 {
 	struct value old = stored_json_get(arena, r->status);
 	struct value status = status_build(r, old, arena);
+	enum status_change change = value_defined(status) ? status_change_find(arena, old, status) :
+							    STATUS_UNCHANGED;
 
+	/* Until the leader has answered, as after a restart, the old details are the best known. */
+	if (change == STATUS_NEW_DETAILS && !r->type->is_bundle && !r->tick.known)
+		change = STATUS_UNCHANGED;
 	r->compared = status_inputs(r);
-	if (!value_defined(status))
+	r->has_new_details = change == STATUS_NEW_DETAILS && !is_turn_of_details;
+	queue_details(r);
+	if (change == STATUS_UNCHANGED || r->has_new_details)
 		return;
+	if (change == STATUS_NEW_DETAILS) {
+		details_pace_charge(&r->details_pace, clock_mono_ns());
+		if (--r->type->op->detail_budget == 0)
+			limit_reached(LIMIT_ID_STATUS_DETAIL_WRITES);
+	} else if (has_new_version(old, status)) { /* Its author is waiting to see the effect. */
+		r->details_pace = (struct details_pace){ 0 };
+	}
 	stored_json_set(&r->replaced, old, RESOURCE_STATUS_MAX);
 	apply(r,
 	    (struct k8s_request){ .api_version = CUSTOM_RESOURCE_API_VERSION,
@@ -239,21 +305,34 @@ status_is_due(const struct resource *r)
 	return retry_is_due(&r->status_retry) && r->compared != status_inputs(r);
 }
 
+static bool
+may_send(const struct kube_operator *op)
+{
+	return op->n_writes < WRITES_MAX && op->write_budget > 0 && operator_owns_statuses(op);
+}
+
 static void
 send_writes(struct kube_operator *op)
 {
 	struct arena *arena = arena_new();
 	struct fair_item *item;
 
-	while (op->n_writes < WRITES_MAX && op->write_budget > 0 && operator_owns_statuses(op) &&
-	    (item = fair_queue_pop(&op->writes)) != NULL) {
+	while (may_send(op) && (item = fair_queue_pop(&op->writes)) != NULL) {
 		struct resource *r = CONTAINER_OF(item, struct resource, item);
 		struct resource_event *event = next_event(r);
 
 		if (status_is_due(r))
-			send_status(r, arena);
+			send_status(r, false, arena);
 		if (r->call == NULL && event != NULL && op->write_budget > 0)
 			send_event(r, event, arena);
+		arena_reset(arena);
+	}
+	while (may_send(op) && op->detail_budget > 0 &&
+	    (item = fair_queue_pop(&op->detail_writes)) != NULL) {
+		struct resource *r = CONTAINER_OF(item, struct resource, details_item);
+
+		if (r->call == NULL && r->has_new_details && retry_is_due(&r->status_retry))
+			send_status(r, true, arena);
 		arena_reset(arena);
 	}
 	arena_free(arena);
@@ -267,11 +346,13 @@ status_writer_run(struct kube_operator *op)
 	if (!operator_owns_statuses(op))
 		return;
 	op->write_budget = WRITES_PER_S;
+	op->detail_budget = LIMIT_STATUS_DETAIL_WRITES;
 	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;) {
 		struct resource *r = entry->data;
 
 		if (r->call == NULL && (next_event(r) != NULL || status_is_due(r)))
 			fair_queue_push(&op->writes, str_from_c(r->namespace), &r->item);
+		queue_details(r);
 	}
 	send_writes(op);
 }
@@ -280,6 +361,7 @@ void
 status_writer_remove(struct resource *r)
 {
 	fair_queue_remove(&r->type->op->writes, &r->item);
+	fair_queue_remove(&r->type->op->detail_writes, &r->details_item);
 	r->type->op->n_writes -= r->call != NULL;
 	k8s_call_cancel(r->call);
 	r->call = NULL;

@@ -15,6 +15,7 @@
   - {name: Desired, type: integer, jsonPath: .status.desiredReplicas}
   - &mode {name: Mode, type: string, jsonPath: .spec.mode}
   - &ready {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
+  - &healthy {name: Healthy, type: string, jsonPath: '.status.conditions[?(@.type=="Healthy")].status'}
   - &age {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
   - &reason {name: Reason, type: string, jsonPath: .status.reason}
   spec:
@@ -60,6 +61,18 @@
             message: {type: string, description: cause as a sentence}
             observedGeneration: *generation
             lastTransitionTime: {type: string, format: date-time, description: time at which the status last changed}
+      problems:
+        type: array
+        description: current problems and notes, most severe first
+        items:
+          type: object
+          properties:
+            type: {type: string, description: name of the problem's runbook}
+            severity: {type: string, description: 'critical, warning or info'}
+            summary: {type: string, description: what is wrong}
+            cause: {type: string, description: why}
+            remedy: {type: string, description: what to do}
+      omittedProblems: {type: integer, description: number of problems that do not fit the list}
     key: &key {type: string, description: key of the object in regent commands}
     bundleVersion: &bundle {type: integer, description: version of the bundle that made the last decision}
     currentReplicas: {type: integer, description: size of the workload}
@@ -76,6 +89,7 @@
   - {name: State, type: string, jsonPath: .status.state}
   - *mode
   - *ready
+  - *healthy
   - *age
   - *reason
   spec:
@@ -95,6 +109,7 @@
   - {name: Version, type: integer, jsonPath: .status.version}
   - {name: Verdict, type: string, jsonPath: .status.verdict}
   - *ready
+  - *healthy
   - *age
   - *reason
   spec:
@@ -121,6 +136,20 @@
     digest: &digest {type: string, description: digest of the active bundle}
     step: &step {type: string, description: current step of the bundle's rollout}
     verdict: &verdict {type: string, description: 'verdict of the rollout: pending, passed, inconclusive or failed'}
+    rules: &rules
+      type: array
+      description: rules of the active bundle; those that match nothing come first
+      items:
+        type: object
+        properties:
+          rule: {type: string, description: 'kind of the rule, such as at_least'}
+          reason: {type: string, description: reason that the rule states}
+          file: {type: string, description: file that defines the rule}
+          line: {type: integer, description: line of the definition}
+          matches: {type: integer, description: targets and circuits that the rule matches now}
+          evaluated: {type: integer, description: targets and circuits for which the rule runs}
+    omittedRules: &omitted_rules {type: integer, description: number of rules that do not fit the list}
+    emptyScope: &empty_scope {type: boolean, description: there is no target or circuit for the rules to match}
 
 - names: {kind: RuleSet, plural: rulesets, singular: ruleset, shortNames: [rrs], categories: [regent]}
   scope: Namespaced
@@ -130,7 +159,7 @@
   - {name: Step, type: string, priority: 1, jsonPath: .status.step}
   - {name: Verdict, type: string, priority: 1, jsonPath: .status.verdict}
   - *ready
-  - {name: Failing, type: string, jsonPath: '.status.conditions[?(@.type=="Failing")].status'}
+  - *healthy
   - *age
   - *reason
   spec:
@@ -151,3 +180,6 @@
     digest: *digest
     step: *step
     verdict: *verdict
+    rules: *rules
+    omittedRules: *omitted_rules
+    emptyScope: *empty_scope

@@ -167,6 +167,8 @@ decide_one(struct walk *walk, const struct region *region, struct value row, str
 			.kind = kind, .row = row, .key = key, .observed = &outcome.observed },
 		    tick);
 	outcome.active = tick->active;
+	if (job->policies.n == 0 || vec_last(&job->policies) != tick->active.policy)
+		vec_push(&job->policies, policy_ref(tick->active.policy));
 	outcome.policy = policy_facts_get(tick->active.policy,
 	    job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET);
 	/* The mutex is held for one object at a time, so that reports are
@@ -764,6 +766,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	    NULL);
 	tick->queried = job->queried;
 	tick->cluster_format = job->cluster_format;
+	tick->reason_period_ns = job->reason_period_ns;
 	tick->store_baselines = true;
 	tick->learn = is_tick;
 	tick->is_event = job->is_event;

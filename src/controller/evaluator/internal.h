@@ -26,8 +26,8 @@ struct tick_outcome {
 	struct call_graph_status graph; /* only for targets at a tick */
 	struct row_allowance allowance; /* with which a target was evaluated */
 	struct tick_result result;
-	struct policy_active
-	    active; /* the deciding version; only the worker may use its pointers */
+	/* The deciding version. Only the worker may use its pointers, except for `policy`. */
+	struct policy_active active;
 	struct policy_facts policy; /* what the event loop needs of `active` */
 	struct value recorded_inputs; /* the recorded inputs, or undefined */
 };
@@ -43,6 +43,7 @@ struct tick_job {
 	enum tick_kind kind;
 	int64_t tick_ns; /* 0 only finds the latest evaluated tick */
 	int64_t period_ns; /* for circuits, it includes the ticks that were just missed */
+	int64_t reason_period_ns; /* as in struct tick */
 	uint64_t revision, timeline; /* of the state at its start */
 	unsigned cluster_format; /* likewise */
 	int64_t newest_ns; /* latest tick of any row */
@@ -54,6 +55,7 @@ struct tick_job {
 	 * prometheus_waiting(). They are empty in the last and in the first pass. */
 	struct value waiting, waited;
 	VEC(struct tick_outcome) outcomes; /* on the heap; the arena would keep each smaller copy */
+	VEC(struct policy *) policies; /* references that keep those of the outcomes alive */
 	size_t first_outcome; /* of this pass or slice */
 	int64_t slice_ns; /* how long a scaling tick may keep the worker; 0 = no limit */
 	struct str resume_after; /* the last key of a slice that is not the pass's last, or "" */

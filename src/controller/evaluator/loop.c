@@ -12,6 +12,9 @@
 #include "controller/runtime/region_limits.h"
 
 enum {
+	/* The reason in a custom resource's status is renewed after either of these. */
+	REASON_TICKS = 3,
+	REASON_MAX_S = 15,
 	/* A scaling tick yields after a tenth of the default circuit interval, or after the time
 	 * that a circuit tick takes, so that slow circuits leave it half of the worker. */
 	SLICE_MIN_MS = 100,
@@ -44,6 +47,7 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 {
 	const struct tick_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
+	struct status_object *object;
 
 	for (size_t i = 0; i < result->rules.failures.n; i++)
 		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED, tick_names[job->kind],
@@ -62,8 +66,9 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		    &outcome->observed);
 		status_cache_update_graph(evaluator->status_cache, outcome->key, &outcome->graph);
 	}
-	status_cache_find(evaluator->status_cache, outcome->key)->facts.rules.policy =
-	    outcome->policy;
+	object = status_cache_find(evaluator->status_cache, outcome->key);
+	object->facts.rules.policy = outcome->policy;
+	status_object_set_policy(object, outcome->active.policy);
 }
 
 static void
@@ -283,6 +288,18 @@ job_resume(struct evaluator *evaluator)
 	return false;
 }
 
+/* A new leader knows no reason yet, so its first tick gives them all. */
+static int64_t
+reason_period_ns(const struct evaluator *evaluator, const struct tick_job *job)
+{
+	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
+
+	if (status_cache_last_tick(evaluator->status_cache, kind) == 0)
+		return job->period_ns;
+	return MIN(REASON_TICKS * evaluator->scheduler.period_ns[TICK_TARGETS],
+	    REASON_MAX_S * NS_PER_S);
+}
+
 static bool
 job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 {
@@ -309,6 +326,8 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 		job->period_ns = MAX(job->period_ns,
 		    MIN(job->tick_ns - scheduler->last_ns[TICK_CIRCUITS],
 			CIRCUIT_GAP_MAX_S * NS_PER_S));
+	if (step->action == SCHEDULER_TICK)
+		job->reason_period_ns = reason_period_ns(evaluator, job);
 	if (step->action == SCHEDULER_TICK && job->kind == TICK_TARGETS) {
 		job->slice_ns = SLICE_MIN_MS * NS_PER_MS;
 		job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);

@@ -117,6 +117,9 @@ job_free(void *data)
 {
 	struct tick_job *job = data;
 
+	while (job->policies.n > 0)
+		policy_free(vec_pop(&job->policies));
+	vec_fini(&job->policies);
 	map_fini(&job->stale);
 	vec_fini(&job->outcomes);
 	arena_free(job->arena);

@@ -122,9 +122,9 @@ sizing_update(struct sizing *sizing, const struct tick_result *result, int64_t t
 {
 	const struct target_summary *spec = &result->spec;
 
-	if (spec->changed_s != sizing->changed_s || spec->activation != sizing->activation ||
+	if (spec->hash != sizing->spec_hash || spec->activation != sizing->activation ||
 	    spec->overridden || !spec->enforcing)
-		*sizing = (struct sizing){ .changed_s = spec->changed_s,
+		*sizing = (struct sizing){ .spec_hash = spec->hash,
 			.activation = spec->activation };
 	measure(sizing, result);
 	if (result->desired < result->before)

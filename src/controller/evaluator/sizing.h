@@ -29,7 +29,7 @@ struct sizing { /* all zeros is empty */
 	uint32_t cycle_size; /* after that scale-in */
 	int64_t cycles_s[SIZING_CYCLES]; /* Unix times at which cycles ended, newest first */
 	uint32_t low, high; /* the sizes at which the latest cycle turned */
-	int64_t changed_s; /* as in struct target_summary; a change discards the cycles */
+	uint64_t spec_hash; /* as in struct target_summary; a change discards the cycles */
 	uint64_t activation; /* likewise */
 };
 

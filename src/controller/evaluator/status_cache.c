@@ -11,10 +11,9 @@
 #include "base/limit_events.h"
 #include "base/name_validation.h"
 #include "base/resource_limits.h"
+#include "decision/policy/policy_cache.h"
 
 enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };
-
-enum { SIGNALS_DETAIL_MAX = 512 }; /* bytes */
 
 enum { READ_TTL_S = 300 }; /* ten of KEDA's default polling intervals */
 
@@ -155,7 +154,8 @@ object_drop(struct status_cache *cache, struct status_object *object)
 	IGNORE_RESULT(map_delete(&cache->objects, str_from_c(object->key)));
 	chart_series_clear(&object->metrics);
 	chart_series_clear(&object->forecast);
-	mem_free(object->signals_detail);
+	mem_free(object->reason);
+	policy_free(object->policy);
 	vec_fini(&object->steps);
 	mem_free(object->graph_memory);
 	mem_free(object->key);
@@ -315,32 +315,25 @@ step_add(struct status_object *object, const struct status_step *now)
 	vec_push(&object->steps, *now);
 }
 
-/* Records whether the policy had its input. */
 static void
-set_signals(struct status_object *object, const struct tick_result *result)
+set_reason(struct status_object *object, const struct tick_result *result)
 {
-	const char *detail = result->evidence.missing_metrics;
+	object->is_managed = result->is_managed;
+	if (result->reason == NULL)
+		return;
+	mem_free(object->reason);
+	object->reason = mem_strdup(result->reason);
+	utf8_sanitize(object->reason);
+	object->decided = result->decided;
+}
 
-	if (detail == NULL)
-		detail = object->facts.texts[FACT_RULE_METRIC];
-	if (result->failure != TICK_OK && result->failure != TICK_UNDEFINED) {
-		object->signals = "PolicyFailed";
-		detail = result->text;
-	} else if (result->rules.failures.n != 0) {
-		object->signals = "PolicyFailed";
-		detail = object->facts.rules.texts[RULE_FACT_FAILURE];
-	} else if (detail != NULL || result->evidence.failed_queries != 0) {
-		object->signals = result->evidence.warm ? "MissingMetrics" : NULL;
-		detail = detail != NULL ? detail : "a Prometheus query has no result";
-	} else {
-		object->signals = "Available";
-	}
-	mem_free(object->signals_detail);
-	object->signals_detail = NULL;
-	if (detail != NULL) {
-		object->signals_detail = mem_memdup0(detail, strnlen(detail, SIGNALS_DETAIL_MAX));
-		utf8_sanitize(object->signals_detail);
-	}
+void
+status_object_set_policy(struct status_object *object, const struct policy *policy)
+{
+	struct policy *previous = object->policy;
+
+	object->policy = policy_ref(policy);
+	policy_free(previous);
 }
 
 /* Adds a step for an override that began and ended between two ticks, so that
@@ -379,7 +372,7 @@ status_cache_update_target(struct status_cache *cache, struct str key, int64_t t
 
 	tick_facts_set_target(&object->facts, result);
 	sizing_update(&object->sizing, result, tick_s);
-	set_signals(object, result);
+	set_reason(object, result);
 	add_override_step(object, tick_s, result);
 	step_add(object,
 	    &(struct status_step){ .tick_s = tick_s,
@@ -432,6 +425,7 @@ status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t 
 	enum row_state state = breaker_effective(result->mode, result->state);
 
 	tick_facts_set_circuit(&object->facts, result);
+	set_reason(object, result);
 	step_add(object, &(struct status_step){ .tick_s = tick_s, .guard = "", .state = state });
 	set_measured(object, tick_s);
 	for (int i = 0; i < STATUS_INTERVALS; i++)

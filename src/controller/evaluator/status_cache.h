@@ -50,8 +50,10 @@ struct status_object {
 	struct call_graph_status graph; /* targets only */
 	void *graph_memory; /* owns the edges of `graph`, and their keys */
 	const char *alert; /* label of its worst problem, or ""; set by the health model */
-	const char *signals; /* as in wire_target_health; static, or NULL */
-	char *signals_detail; /* NULL if they are available */
+	struct policy *policy; /* of the last tick; NULL without a bundle */
+	bool is_managed; /* as in struct tick_result */
+	char *reason; /* the latest that a tick has given, or NULL */
+	uint64_t decided; /* revision of the decision that `reason` follows */
 	VEC(struct status_step) steps; /* oldest first */
 	int64_t first_s, measured_s; /* the first and the last tick that evaluated it */
 	bool restored; /* the metrics before `first_s` were requested from the disk */
@@ -81,6 +83,8 @@ void status_cache_update_graph(struct status_cache *cache, struct str key,
  * 10-second intervals, newest first. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t tick_s,
     const struct tick_result *result, const struct metric_sums *sums);
+/* Keeps a reference to the policy that has evaluated the object. `policy` may be NULL. */
+void status_object_set_policy(struct status_object *object, const struct policy *policy);
 /* Plots the sums of the 10 seconds before `end_s`. No calls give no request rate,
  * because sums do not tell an idle service from a silent one. */
 void status_put_sums(struct chart_series *metrics, int64_t end_s, const struct metric_sums *sums);

@@ -29,7 +29,7 @@ struct handlers *
 handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
     struct windows *windows, struct prometheus *prometheus, const struct agent_registry *registry,
     const struct lease_service *leases, const struct enrollment *enrollment,
-    struct bundle_service *bundles, struct status_cache *status_cache)
+    struct bundle_service *bundles, struct status_cache *status_cache, struct health *health)
 {
 	struct handlers *handlers = mem_alloc(sizeof(*handlers));
 	const struct replica_subscriber subscriber = { .on_member_change = membership_on_change,
@@ -43,6 +43,7 @@ handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 		.leases = leases,
 		.enrollment = enrollment,
 		.status_cache = status_cache,
+		.health = health,
 		.bundles = bundles };
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
 		rpc_register(rpc, tables[i], handlers);

@@ -10,6 +10,7 @@
 #include "controller/agents/lease_service.h"
 #include "controller/bundles/service.h"
 #include "controller/evaluator/status_cache.h"
+#include "controller/health/health.h"
 
 struct handlers;
 
@@ -18,4 +19,4 @@ struct handlers;
 struct handlers *handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
     struct windows *windows, struct prometheus *prometheus, const struct agent_registry *registry,
     const struct lease_service *leases, const struct enrollment *enrollment,
-    struct bundle_service *bundles, struct status_cache *status_cache);
+    struct bundle_service *bundles, struct status_cache *status_cache, struct health *health);

@@ -15,6 +15,7 @@ struct handlers {
 	const struct enrollment *enrollment;
 	struct bundle_service *bundles;
 	struct status_cache *status_cache;
+	struct health *health;
 	struct net_pool *replay_pool; /* NULL until the first replay */
 	struct backup *backups; /* being downloaded */
 	struct net_timer *intent_timer; /* completes interrupted revocations */

@@ -1,24 +1,36 @@
 /* The admin command from which an agent fills in the status of custom resources. It
- * returns what the change feed lacks: the result of each target's latest tick, and the
- * progress of the region's bundle.
+ * returns what the change feed lacks: the latest tick and the problems of each object, and
+ * the progress, problems and rules of the region's bundle.
  *
  * Of each namespace's bundle, that response has only a fingerprint. When one changes, the agent
  * repeats the command with the namespace. */
+#include "api/bounded_list.h"
 #include "api/bundle_delivery.h"
 #include "api/rollout_state.h"
 #include "base/jws.h"
 #include "base/region_key.h"
 #include "controller/bundles/signature.h"
 #include "controller/handlers/internal.h"
+#include "controller/handlers/resource_health.h"
 #include "controller/rpc/agent_access.h"
 #include "storage/state/rollout.h"
 
 enum { /* A response must fit into a message to an agent. */
-	HEALTH_PAGE_ROWS = 500,
+	OBJECT_PAGE_ROWS = 500,
+	OBJECT_PAGE_BYTES = 256 << 10,
 	FAILING_FILES_MAX = 100, /* per namespace */
 };
 
-/* Targets */
+struct status_read {
+	struct request *request;
+	struct state_view *view;
+	struct row_active active;
+	struct row_document source;
+	struct map failures; /* from collect_failures() */
+	struct resource_health health;
+};
+
+/* Targets and circuits */
 
 static bool
 is_in_region(void *region, struct str group)
@@ -26,47 +38,65 @@ is_in_region(void *region, struct str group)
 	return str_eq(region_key_region(group), *(const struct str *)region);
 }
 
-/* A rule that only estimates the need is left out, because it wins and loses with the load. */
-static struct value
-limiting_rule(struct arena *arena, const struct status_object *object)
+/* Returns the limit that has decided a target's size, or else one that would keep the size from
+ * following the load, or NULL. A rule that only estimates the need is left out, because it wins and
+ * loses with the load. */
+static const char *
+limiting_rule(const struct status_object *object)
 {
+	const struct status_step *step = &vec_last(&object->steps);
 	const struct rule_facts *rules = &object->facts.rules;
-	uint32_t desired = vec_last(&object->steps).desired;
+	const char *floor = rules->texts[RULE_FACT_FLOOR];
 
-	if (!rules->is_decided_by_limit)
-		return VALUE_UNDEF;
-	return value_string_c(arena_printf(arena, "%u replica%s: %s", desired,
-	    desired == 1 ? "" : "s", rules->texts[RULE_FACT_WINNER]));
+	if (rules->is_decided_by_limit)
+		return rules->texts[RULE_FACT_WINNER];
+	if (step->proposed <= step->desired && floor != NULL)
+		return floor;
+	return step->proposed >= step->desired ? rules->texts[RULE_FACT_CEILING] : NULL;
 }
 
 static struct value
-list_health(struct request *request, struct str *ret_next)
+describe_object(const struct status_read *s, const struct status_object *object)
 {
-	const struct status_query query = { .after = request->routing.cursor,
-		.limit = HEALTH_PAGE_ROWS };
+	const struct status_step *step = &vec_last(&object->steps);
+	struct arena *arena = s->request->arena;
+	bool is_target = object->kind == ROW_TARGET;
+
+	return wire_object(arena,
+	    WIRE_FIELDS(object_status, .key = value_string_c(object->key),
+		.reason = wire_text_c(object->reason), .decided = wire_u64(arena, object->decided),
+		.guard = row_text(str_from_c(step->guard)),
+		.proposed = is_target ? value_int(step->proposed) : VALUE_UNDEF,
+		.rule = wire_text_c(is_target ? limiting_rule(object) : NULL),
+		.health = resource_health_of_object(&s->health, str_from_c(object->key))));
+}
+
+static struct value
+list_objects(const struct status_read *s, struct str *ret_next)
+{
+	struct request *request = s->request;
+	struct status_query query = { .after = request->routing.cursor, .limit = OBJECT_PAGE_ROWS };
 	struct status_cache *cache = get_handlers(request)->status_cache;
-	struct arena *arena = request->arena;
 	const struct status_object **objects;
-	VEC(struct value) rows = { 0 };
-	size_t n;
+	struct value rows[OBJECT_PAGE_ROWS], page;
+	size_t positions[OBJECT_PAGE_ROWS], n_objects, n_rows = 0;
 
 	status_cache_set_visibility(cache, is_in_region, &request->routing.region);
-	n = status_cache_list_page(cache, &query, arena, &objects, ret_next);
-	for (size_t i = 0; i < n; i++) {
-		const struct status_object *object = objects[i];
-
-		if (object->kind != ROW_TARGET || object->steps.n == 0)
+	n_objects = status_cache_list_page(cache, &query, request->arena, &objects, ret_next);
+	for (size_t i = 0; i < n_objects; i++) {
+		if (!objects[i]->is_managed || objects[i]->steps.n == 0)
 			continue;
-		avec_push(arena, &rows,
-		    wire_object(arena,
-			WIRE_FIELDS(target_health, .key = value_string_c(object->key),
-			    .signals = wire_text_c(object->signals),
-			    .detail = wire_text_c(object->signals_detail),
-			    .rule = limiting_rule(arena, object),
-			    .guard = value_string_c(vec_last(&object->steps).guard),
-			    .proposed = value_int(vec_last(&object->steps).proposed))));
+		positions[n_rows] = i;
+		rows[n_rows++] = describe_object(s, objects[i]);
 	}
-	return value_array(rows.items, rows.n);
+	page = bounded_list(arena_memdup(request->arena, rows, n_rows * sizeof(*rows)), n_rows,
+	    OBJECT_PAGE_BYTES);
+	if (page.len < n_rows) { /* The next page begins with the first row that does not fit. */
+		query.limit = positions[page.len];
+		IGNORE_RESULT(status_cache_list_page(cache, &query, request->arena, &objects,
+		    ret_next));
+	}
+	return page;
 }
 
 /* Bundles */
@@ -162,11 +192,12 @@ failures_of(const struct map *failures, struct str namespace)
 
 /* Returns undefined unless an agent has made the last delivery. */
 static struct value
-fingerprint(struct arena *arena, const struct row_active *active, const struct row_document *source,
-    struct value failures)
+fingerprint(const struct status_read *s, const struct row_active *active,
+    const struct row_document *source)
 {
+	struct arena *arena = s->request->arena;
 	struct buf bytes = { 0 };
-	uint64_t hash;
+	uint64_t health = resource_health_hash(&s->health, SCOPE_OF(*source)), hash;
 
 	if (delivery_manager(source->from).len == 0)
 		return VALUE_UNDEF;
@@ -174,23 +205,24 @@ fingerprint(struct arena *arena, const struct row_active *active, const struct r
 			     { "source", wire_u64(arena, source->revision) },
 			     { "verdict", value_int(active->rollout.verdict) },
 			     { "paused_by", wire_get(active->rollout.raw, "paused_by") },
-			     { "failures", failures }),
+			     { "failures", failures_of(&s->failures, source->namespace) }),
 	    &bytes);
+	buf_add(&bytes, &health, sizeof(health));
 	hash = hash_bytes(bytes.data, bytes.len);
 	buf_fini(&bytes);
 	return value_int((int64_t)(hash >> 1) | 1);
 }
 
 static enum err
-list_fingerprints(struct request *request, struct state_view *view, const struct map *failures,
-    struct value *ret, struct diag *diag)
+list_fingerprints(const struct status_read *s, struct value *ret, struct diag *diag)
 {
+	struct request *request = s->request;
 	const struct state_list_query query = { .region = request->routing.region,
 		.with_namespaces = true };
 	struct arena *arena = request->arena;
 	VEC(struct value_pair) pairs = { 0 };
 	struct value rows;
-	enum err e = state_list(view, STATE_TABLE_PULL, &query, arena, &rows, diag);
+	enum err e = state_list(s->view, STATE_TABLE_PULL, &query, arena, &rows, diag);
 
 	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
 		struct row_document source;
@@ -199,12 +231,11 @@ list_fingerprints(struct request *request, struct state_view *view, const struct
 		row_document_read(rows.items[i], &source);
 		if (source.namespace.len == 0 || delivery_manager(source.from).len == 0)
 			continue;
-		e = get_active(request, view, SCOPE_OF(source), &active, diag);
+		e = get_active(request, s->view, SCOPE_OF(source), &active, diag);
 		if (e == OK)
 			avec_push(arena, &pairs,
 			    ((struct value_pair){ value_string(source.namespace),
-				fingerprint(arena, &active, &source,
-				    failures_of(failures, source.namespace)) }));
+				fingerprint(s, &active, &source) }));
 	}
 	if (e == OK)
 		*ret = value_object_from(pairs.items, pairs.n);
@@ -244,13 +275,12 @@ read_delivery(struct state_view *view, const struct row_document *source, struct
 
 /* The command */
 
-struct status_read {
-	struct request *request;
-	struct state_view *view;
-	struct row_active active;
-	struct row_document source;
-	struct map failures; /* from collect_failures() */
-};
+static struct value
+bundle_health(const struct status_read *s)
+{
+	return resource_health_of_bundle(&s->health, SCOPE_OF(s->request->routing),
+	    s->active.version == 0 ? 0 : s->active.activation);
+}
 
 static enum err
 describe_namespace(const struct status_read *s, struct value *ret, struct diag *diag)
@@ -266,12 +296,12 @@ describe_namespace(const struct status_read *s, struct value *ret, struct diag *
 	if (e != OK)
 		return e;
 	*ret = wire_object(request->arena,
-	    WIRE_FIELDS(namespace_status,
-		.fingerprint = fingerprint(request->arena, &s->active, &s->source, failures),
+	    WIRE_FIELDS(namespace_status, .fingerprint = fingerprint(s, &s->active, &s->source),
 		.active = s->active.raw, .source = s->source.raw, .archive = archive,
 		.is_manual = value_bool(has_manual_version),
 		.is_removable = value_bool(agent_access_owns_bundle(request, s->view)),
-		.needs_signature = value_bool(needs_signature), .failures = failures));
+		.needs_signature = value_bool(needs_signature), .failures = failures,
+		.health = bundle_health(s)));
 	return OK;
 }
 
@@ -279,32 +309,40 @@ static enum err
 describe_region(const struct status_read *s, struct value *ret, struct diag *diag)
 {
 	struct request *request = s->request;
-	struct value targets, namespaces = VALUE_UNDEF;
+	struct value objects, namespaces = VALUE_UNDEF;
+	bool is_first_page = request->routing.cursor.len == 0;
+	enum err e = is_first_page ? list_fingerprints(s, &namespaces, diag) : OK;
 	struct str next;
-	enum err e = OK;
 
-	if (request->routing.cursor.len == 0)
-		e = list_fingerprints(request, s->view, &s->failures, &namespaces, diag);
 	if (e != OK)
 		return e;
-	targets = list_health(request, &next);
+	objects = list_objects(s, &next);
 	*ret = wire_object(request->arena,
-	    WIRE_FIELDS(resource_status, .targets = targets, .next = row_text(next),
-		.active = s->active.raw, .source = s->source.raw, .namespaces = namespaces));
+	    WIRE_FIELDS(resource_status, .objects = objects, .next = row_text(next),
+		.active = s->active.raw, .source = s->source.raw, .namespaces = namespaces,
+		.health = is_first_page ? bundle_health(s) : VALUE_UNDEF,
+		.is_stalled = value_bool(s->health.is_stalled)));
 	return OK;
 }
 
 static void
 run_resource_status(struct request *request)
 {
-	struct status_read s = { .request = request, .view = request_view(request) };
+	const struct handlers *handlers = get_handlers(request);
+	struct status_read s = { .request = request };
 	struct scope scope = SCOPE_OF(request->routing);
 	struct value source, result = VALUE_UNDEF;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (s.view == NULL)
+	/* A scan of the health model opens a view of its own, so it comes first. */
+	resource_health_init(&s.health, handlers->health, handlers->status_cache, scope.region,
+	    handlers->rt->config->id, request->arena);
+	s.view = request_view(request);
+	if (s.view == NULL) {
+		resource_health_fini(&s.health);
 		return;
+	}
 	e = request_require(scope.region, "region", &diag);
 	if (e == OK)
 		e = state_scope_check(scope, &diag);
@@ -320,7 +358,8 @@ run_resource_status(struct request *request)
 		map_fini(&s.failures);
 	}
 	state_view_close(s.view);
-	respond_with(request, e, result, &diag);
+	resource_health_fini(&s.health);
+	respond_with(request, e, value_copy(request->arena, result), &diag);
 }
 
 const struct rpc_command resource_commands[] = {

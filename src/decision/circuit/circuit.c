@@ -638,6 +638,21 @@ build_explanation(struct breaker_set *set)
 	    { "input", input });
 }
 
+/* Each step of an outage is a decision with its own reason, so only a closed circuit needs another.
+ * One that becomes quiet gets it at once, because the following ticks skip it. */
+static void
+describe_closed(struct breaker_set *set, struct tick_result *ret)
+{
+	const struct circuit_ctx *primary = find_primary(set);
+	const struct object *object = &primary->object;
+	bool is_due = object_is_reason_due(object) ||
+	    (ret->quiet_until_s != 0 && object->tick->reason_period_ns != 0);
+
+	ret->decided = object->decided->revision;
+	if (ret->is_managed && ret->memory_only && ret->state == ROW_CLOSED && is_due)
+		ret->reason = circuit_scoped_text(primary, circuit_explain(primary));
+}
+
 /* Returns the state of the first breaker, which is stored in the row's own fields. */
 static struct row_breaker_state
 get_breaker_state(const struct row_circuit *row)
@@ -669,6 +684,7 @@ pipeline_circuit(const struct tick *tick, struct value row, struct arena *arena,
 		.failure = TICK_NOT_EVALUATED };
 	row_circuit_read(row, &set.row);
 	ret->state = set.row.state;
+	ret->is_managed = set.row.managed_by.known;
 	set.entry_settings = wire_get(set.row.memory, "settings");
 	set.by_zone = set.row.spec.scope == ROW_ZONE;
 	set.by_instance = str_eq_c(set.row.spec.each, "instance");
@@ -691,6 +707,7 @@ pipeline_circuit(const struct tick *tick, struct value row, struct arena *arena,
 		if (tick->is_event && !find_primary(&set)->decision.changed)
 			ret->row = VALUE_UNDEF;
 		ret->quiet_until_s = circuit_quiet_until_s(&set, ret);
+		describe_closed(&set, ret);
 		if (tick->explain)
 			ret->explanation = build_explanation(&set);
 	}

@@ -244,6 +244,9 @@ bool object_init_target(struct object *object, const struct tick *tick,
 bool object_init_circuit(struct object *object, const struct tick *tick,
     const struct row_circuit *row, struct arena *arena);
 
+/* Returns true at one tick in each `reason_period_ns`. */
+bool object_is_reason_due(const struct object *object);
+
 /* Frees the object's settings and scratch arena. */
 void object_fini(struct object *object);
 

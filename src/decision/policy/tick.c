@@ -83,6 +83,7 @@ tick_result_copy(struct tick_result *result, bool whole_input, struct arena *are
 	result->rules = rule_results_copy(arena, &result->rules);
 	result->claim = budget_claim_copy(arena, &result->claim);
 	result->text = copy_text(result->text, arena);
+	result->reason = copy_text(result->reason, arena);
 	result->settings_error = copy_text(result->settings_error, arena);
 	result->shedding_ineffective = copy_text(result->shedding_ineffective, arena);
 	result->evidence.missing_metrics = copy_text(result->evidence.missing_metrics, arena);
@@ -259,6 +260,18 @@ object_has_new_bundles(const struct object *object)
 
 	return object->version != active->version ||
 	    !str_eq(object->bundles, active->policy == NULL ? STR("") : active->policy->summary);
+}
+
+bool
+object_is_reason_due(const struct object *object)
+{
+	const struct tick *tick = object->tick;
+	uint64_t period_ns = (uint64_t)tick->reason_period_ns;
+
+	/* The key sets the phase, which spreads the cost over the ticks. */
+	return period_ns != 0 &&
+	    ((uint64_t)tick->tick_ns + policy_seed(object->key, 0) % period_ns) % period_ns <
+	    (uint64_t)tick->period_ns;
 }
 
 bool

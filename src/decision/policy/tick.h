@@ -64,6 +64,9 @@ struct tick {
 	uint64_t fuel; /* Limit per evaluation; 0 = POLICY_FUEL. */
 	unsigned cluster_format; /* Limits the call settings of a policy; 0 = no limit. */
 	unsigned ignored_rules; /* The RULE_BIT() of each kind that a stress test leaves out. */
+	/* How often the result has a `reason` for an object that a custom resource owns; 0 = never.
+	 * It costs another evaluation of the policy. */
+	int64_t reason_period_ns;
 	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	struct row_allowance allowance; /* Known if the target gets less than it claims. */
@@ -141,6 +144,7 @@ struct target_summary { /* The parts of a spec that the health model needs. */
 	bool switched_off; /* Its own or its platform's maximum keeps it at zero replicas. */
 	double slo_ms; /* 0 without an SLO. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
+	uint64_t hash; /* Of the spec without its labels, which each release may change. */
 	unsigned ready_timeout_s;
 	uint64_t activation; /* Of the bundle that decides for it. */
 	bool enforcing;
@@ -161,6 +165,11 @@ struct tick_result {
 	enum tick_failure failure;
 	const char *text; /* Describes the failure, or "". */
 	/* The remaining fields serve metrics and explanations. */
+	bool is_managed; /* A custom resource owns the spec. */
+	/* Why the size or the state has stayed since the decision at the revision `decided`, whose
+	 * own reason may no longer hold. NULL unless it is due. */
+	const char *reason;
+	uint64_t decided;
 	struct rule_results rules;
 	struct decision_evidence evidence;
 	uint64_t calls, errors; /* That agents reported in the window. */

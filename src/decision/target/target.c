@@ -377,6 +377,8 @@ summarize(const struct target_ctx *d, struct tick_result *ret)
 		.switched_off = platform_is_switched_off(&d->platform) ||
 		    (d->in.max == 0 && row_size_is_usable(d->size)),
 		.changed_s = target->changed.time / NS_PER_S,
+		.hash = value_hash(value_object_without(d->object.arena, target->spec.raw,
+		    value_string_c("labels"))),
 		.ready_timeout_s = (unsigned)d->settings.ready_s,
 		.activation = d->object.tick->active.activation,
 		.enforcing = !d->in.observe,
@@ -404,6 +406,18 @@ explain(struct target_ctx *d, const struct scale_decision *decision,
 		    paused_until_ns > d->in.tick_ns ? value_int(paused_until_ns) : VALUE_UNDEF }));
 }
 
+/* Call this last, because a policy's texts can fail, which must not change the result. */
+static void
+describe(struct target_ctx *d, const struct scale_decision *decision,
+    const struct pipeline_observed *observed, struct tick_result *ret)
+{
+	ret->decided = d->object.decided->revision;
+	if (ret->is_managed && ret->memory_only && object_is_reason_due(&d->object))
+		ret->reason = target_reason(d, decision);
+	if (d->object.tick->explain)
+		ret->explanation = explain(d, decision, observed);
+}
+
 void
 pipeline_target(const struct tick *tick, struct value row, const struct pipeline_observed *observed,
     struct arena *arena, struct tick_result *ret)
@@ -417,6 +431,7 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 
 	*ret = (struct tick_result){ .row = VALUE_UNDEF, .text = "", .input = VALUE_UNDEF };
 	row_target_read(row, &target);
+	ret->is_managed = target.managed_by.known;
 	if (!object_init_target(&d.object, tick, &target, arena))
 		return;
 	object_scale_settings(&d.object, &d.settings);
@@ -464,7 +479,6 @@ pipeline_target(const struct tick *tick, struct value row, const struct pipeline
 		ret->sample = target_observe_sample(&d, &decision, observed->own_size);
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
-	if (tick->explain)
-		ret->explanation = explain(&d, &decision, observed);
+	describe(&d, &decision, observed, ret);
 	object_fini(&d.object);
 }

@@ -112,6 +112,23 @@ class Cluster:
             check, 120, lambda: f"{reason} {fields}: " f"{self.seen[reason].get('status')}"
         )
 
+    def wait_status(self, path, check):
+        """Waits until `check` accepts the status, and returns the status."""
+        return wait_until(
+            lambda: check(status := self.plane.get(path).get("status", {})) and status,
+            120,
+            lambda: str(self.plane.get(path).get("status")),
+        )
+
+    def wait_problem(self, path, kind, text=""):
+        """Waits until the status lists a problem of this type, and returns the status."""
+        return self.wait_status(
+            path, lambda status: any(text in str(p) for p in problems(status, kind))
+        )
+
+    def label(self, path, **labels):
+        self.plane.patch(path, {"metadata": {"labels": labels}})
+
     def wait_event(self, namespace, reason, count=1):
         return wait_until(
             lambda: [
@@ -167,6 +184,10 @@ class Cluster:
                 f"{{ipairs = ipairs, obj = {to_lua(resource)}}})().status)"
             ),
         ).stdout.strip()
+
+
+def problems(status, kind):
+    return [problem for problem in status.get("problems", []) if problem["type"] == kind]
 
 
 def to_lua(value):
@@ -283,7 +304,8 @@ def test_older_resource_wins_and_hpa_is_a_conflict(k8s, plane, namespace):
             }
         },
     )
-    k8s.wait(newer, "MissingMetrics", "SignalsAvailable", "absent")
+    k8s.wait(newer, "MetricsLost", "Healthy", "absent")
+    assert k8s.health("MetricsLost") == "Degraded"
     plane.hpa(namespace, "web")
     k8s.wait(newer, "Conflict", text="HorizontalPodAutoscaler")
 
@@ -367,6 +389,55 @@ at_most["the database"] := 4 if input.spec.parameters.plan
         plane.delete(path)
     for status in statuses.values():
         k8s.wait_pruned(status["key"])
+    k8s.fleet.regent_json("bundle", "rollback", "--region", "k8s")
+
+
+def test_rules_follow_the_labels_and_the_bundle_counts_their_matches(k8s, plane, namespace):
+    rules = """package rules.tier
+at_least["a critical service"] := 3 if input.labels["example.com/tier"] == "critical"
+at_most["a batch job"] := 2 if input.labels.batch == ""
+warn contains "the circuit has no owner" if input.labels.owner == "nobody"
+"""
+    source = {"namespace": namespace, "name": "rules"}
+    data = {"tier.rego": rules}
+    plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source, "data": data})
+    plane.deployment(namespace, "web", 2)
+    web, pay = k8s.target(namespace), k8s.circuit(namespace, "pay")
+    keys = [k8s.wait(path)["key"] for path in (web, pay)]
+    bundle = k8s.create("PolicyBundle", None, "tier", configMap=source)
+
+    def wait_matches(*counts):
+        def read(status):
+            return {rule["line"]: rule["matches"] for rule in status.get("rules", [])}
+
+        return k8s.wait_status(bundle, lambda status: read(status) == dict(enumerate(counts, 2)))
+
+    assert '"a critical service" (tier.rego:2) matches 0 of' in wait_matches(0, 0, 0)["reason"]
+    k8s.label(web, **{"example.com/tier": "critical"}, **{f"l{i}": "x" * 63 for i in range(300)})
+    k8s.label(pay, owner="nobody")
+    assert "a critical service" in k8s.wait(web, currentReplicas=3)["reason"]
+    k8s.wait_problem(web, "quota_reached", "Rules do not see")
+    k8s.wait(pay, "PolicyWarning", "Healthy", "the circuit has no owner")
+    assert "tier.rego:4" in k8s.wait_event(namespace, "PolicyWarning")["message"]
+    assert k8s.health("PolicyWarning") == "Healthy"
+    wait_matches(1, 0, 1)
+
+    # A label passes admission, and an agent notices one that has changed while it was down.
+    plane.patch(web, {"metadata": {"labels": None}, "spec": {"min": 3}})
+    k8s.wait(web)
+    k8s.agent.stop()
+    k8s.label(web, batch="")
+    k8s.label(pay, owner=None)
+    k8s.agent.start()
+    k8s.wait(web, "Held", text="contradicts")
+    assert "labels" not in k8s.row(keys[0])["spec"]
+    k8s.label(web, batch=None)
+    k8s.wait(web)
+    assert not problems(k8s.wait(pay, "NoProblem", "Healthy"), "policy_warning")
+    for path in (bundle, web, pay):
+        plane.delete(path)
+    for key in keys:
+        k8s.wait_pruned(key)
     k8s.fleet.regent_json("bundle", "rollback", "--region", "k8s")
 
 
@@ -594,7 +665,8 @@ def test_outage_of_controllers_is_shown_and_changes_catch_up(k8s, plane, namespa
     k8s.fleet.any().kill()
     plane.patch(path, {"spec": {"settings": {"minVolume": 7}}})
     plane.delete(gone)
-    k8s.wait(path, "ControllersUnreachable")
+    status = k8s.wait(path, "ControllersUnreachable")
+    assert {condition["status"] for condition in status["conditions"]} == {"Unknown"}
     k8s.fleet.start()
     k8s.wait(path)
     assert k8s.row(kept_key)["spec"]["settings"]["min_volume"] == 7

@@ -162,14 +162,16 @@ def test_team_releases_its_rules_with_kubectl_alone(k8s, team):
     rule = f"the sale ({REGION}/{team.namespace}: sale.rego:3)"
     k8s.wait(team.target, "SetByRule", "Limited", rule, currentReplicas=6)
     k8s.wait(other.target, desiredReplicas=2)
+    (counts,) = k8s.wait_status(team.path("sale"), lambda status: "rules" in status)["rules"]
+    assert (counts["reason"], counts["matches"], counts["evaluated"]) == ("the sale", 1, 1)
 
     edit = {"spec": {"files": {"sale.rego": BROKEN}}}
     team.kubectl("patch", "ruleset", "sale", "--type", "merge", "-p", json.dumps(edit))
     status = team.wait("sale", "InvalidBundle", version=1, acceptedGeneration=1)
     assert status["reason"].endswith("stays in effect")
     header, row = team.kubectl("get", "rulesets").stdout.splitlines()
-    assert header.split() == ["NAME", "VERSION", "READY", "FAILING", "AGE", "REASON"]
-    assert row.split()[:4] == ["sale", "1", "False", "False"] and "sale.rego:3" in row
+    assert header.split() == ["NAME", "VERSION", "READY", "HEALTHY", "AGE", "REASON"]
+    assert row.split()[:4] == ["sale", "1", "False", "True"] and "sale.rego:3" in row
     assert "sale.rego:3" in k8s.wait_event(team.namespace, "InvalidBundle")["message"]
 
     team.delete("sale")
@@ -268,11 +270,14 @@ def test_rule_that_fails_at_run_time_shows_in_its_rule_set(k8s, team):
     team.apply("bad", {"bad.rego": floor("input.spec.parameters.size", "bad")})
     team.wait("bad")
     team.add_target(parameters={"size": "many"})
-    assert "bad.rego:3" in team.wait("bad", "PolicyFailed", "Failing", "deployment/web")["reason"]
-    team.wait("good", "NoFailure", "Failing")
+    status = team.wait("bad", "PolicyFailing", "Healthy", "deployment/web")
+    assert "bad.rego:3" in status["reason"]
+    assert [rule["file"] for rule in status["rules"]] == ["bad.rego"]
+    k8s.wait(team.target, "PolicyFailing", "Healthy", "bad.rego:3")
+    team.wait("good", "NoProblem", "Healthy")
+    assert k8s.health("PolicyFailing") == "Degraded"
     k8s.plane.patch(team.target, {"spec": {"parameters": {"size": 2}}})
-    team.wait("bad", "NoFailure", "Failing")
-    assert k8s.health("PolicyFailed") == "Degraded"
+    team.wait("bad", "NoProblem", "Healthy")
 
 
 def test_rollout_shows_its_step_and_is_approved_with_kubectl(team):

@@ -548,7 +548,7 @@ member_open_with_commands(void **state)
 	    m.rpc));
 	health_stop(m.health);
 	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows, m.prometheus, m.registry,
-	    leases, enrollment_new(&m.rt, m.rpc, NULL), m.bundles, m.seen));
+	    leases, enrollment_new(&m.rt, m.rpc, NULL), m.bundles, m.seen, m.health));
 	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen, m.registry,
 	    m.health, NULL));
 	return 0;

@@ -29,6 +29,9 @@ spec:
     - name: Ready
       type: string
       jsonPath: '.status.conditions[?(@.type=="Ready")].status'
+    - name: Healthy
+      type: string
+      jsonPath: '.status.conditions[?(@.type=="Healthy")].status'
     - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
     - {name: Reason, type: string, jsonPath: '.status.reason'}
     schema:
@@ -614,6 +617,20 @@ spec:
                 type: integer
                 description: generation of the spec that this describes
                 format: int64
+              omittedProblems:
+                type: integer
+                description: number of problems that do not fit the list
+              problems:
+                type: array
+                description: 'current problems and notes, most severe first'
+                items:
+                  type: object
+                  properties:
+                    type: {type: string, description: "name of the problem's runbook"}
+                    cause: {type: string, description: why}
+                    remedy: {type: string, description: what to do}
+                    severity: {type: string, description: 'critical, warning or info'}
+                    summary: {type: string, description: what is wrong}
               readyReplicas: {type: integer, description: ready replicas of the workload}
               reason: {type: string, description: explanation of the current state}
         required: [spec]
@@ -645,6 +662,9 @@ spec:
     - name: Ready
       type: string
       jsonPath: '.status.conditions[?(@.type=="Ready")].status'
+    - name: Healthy
+      type: string
+      jsonPath: '.status.conditions[?(@.type=="Healthy")].status'
     - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
     - {name: Reason, type: string, jsonPath: '.status.reason'}
     schema:
@@ -823,6 +843,20 @@ spec:
                 type: integer
                 description: generation of the spec that this describes
                 format: int64
+              omittedProblems:
+                type: integer
+                description: number of problems that do not fit the list
+              problems:
+                type: array
+                description: 'current problems and notes, most severe first'
+                items:
+                  type: object
+                  properties:
+                    type: {type: string, description: "name of the problem's runbook"}
+                    cause: {type: string, description: why}
+                    remedy: {type: string, description: what to do}
+                    severity: {type: string, description: 'critical, warning or info'}
+                    summary: {type: string, description: what is wrong}
               reason: {type: string, description: explanation of the current state}
               state: {type: string, description: state of the breaker}
         required: [spec]
@@ -853,6 +887,9 @@ spec:
     - name: Ready
       type: string
       jsonPath: '.status.conditions[?(@.type=="Ready")].status'
+    - name: Healthy
+      type: string
+      jsonPath: '.status.conditions[?(@.type=="Healthy")].status'
     - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
     - {name: Reason, type: string, jsonPath: '.status.reason'}
     schema:
@@ -930,11 +967,45 @@ spec:
                 x-kubernetes-list-map-keys: [type]
                 x-kubernetes-list-type: map
               digest: {type: string, description: digest of the active bundle}
+              emptyScope:
+                type: boolean
+                description: there is no target or circuit for the rules to match
               observedGeneration:
                 type: integer
                 description: generation of the spec that this describes
                 format: int64
+              omittedProblems:
+                type: integer
+                description: number of problems that do not fit the list
+              omittedRules: {type: integer, description: number of rules that do not fit the list}
+              problems:
+                type: array
+                description: 'current problems and notes, most severe first'
+                items:
+                  type: object
+                  properties:
+                    type: {type: string, description: "name of the problem's runbook"}
+                    cause: {type: string, description: why}
+                    remedy: {type: string, description: what to do}
+                    severity: {type: string, description: 'critical, warning or info'}
+                    summary: {type: string, description: what is wrong}
               reason: {type: string, description: explanation of the current state}
+              rules:
+                type: array
+                description: 'rules of the active bundle; those that match nothing come first'
+                items:
+                  type: object
+                  properties:
+                    evaluated:
+                      type: integer
+                      description: targets and circuits for which the rule runs
+                    file: {type: string, description: file that defines the rule}
+                    line: {type: integer, description: line of the definition}
+                    matches:
+                      type: integer
+                      description: targets and circuits that the rule matches now
+                    reason: {type: string, description: reason that the rule states}
+                    rule: {type: string, description: 'kind of the rule, such as at_least'}
               step: {type: string, description: "current step of the bundle's rollout"}
               verdict:
                 type: string
@@ -972,9 +1043,9 @@ spec:
     - name: Ready
       type: string
       jsonPath: '.status.conditions[?(@.type=="Ready")].status'
-    - name: Failing
+    - name: Healthy
       type: string
-      jsonPath: '.status.conditions[?(@.type=="Failing")].status'
+      jsonPath: '.status.conditions[?(@.type=="Healthy")].status'
     - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
     - {name: Reason, type: string, jsonPath: '.status.reason'}
     schema:
@@ -1026,11 +1097,45 @@ spec:
                 x-kubernetes-list-map-keys: [type]
                 x-kubernetes-list-type: map
               digest: {type: string, description: digest of the active bundle}
+              emptyScope:
+                type: boolean
+                description: there is no target or circuit for the rules to match
               observedGeneration:
                 type: integer
                 description: generation of the spec that this describes
                 format: int64
+              omittedProblems:
+                type: integer
+                description: number of problems that do not fit the list
+              omittedRules: {type: integer, description: number of rules that do not fit the list}
+              problems:
+                type: array
+                description: 'current problems and notes, most severe first'
+                items:
+                  type: object
+                  properties:
+                    type: {type: string, description: "name of the problem's runbook"}
+                    cause: {type: string, description: why}
+                    remedy: {type: string, description: what to do}
+                    severity: {type: string, description: 'critical, warning or info'}
+                    summary: {type: string, description: what is wrong}
               reason: {type: string, description: explanation of the current state}
+              rules:
+                type: array
+                description: 'rules of the active bundle; those that match nothing come first'
+                items:
+                  type: object
+                  properties:
+                    evaluated:
+                      type: integer
+                      description: targets and circuits for which the rule runs
+                    file: {type: string, description: file that defines the rule}
+                    line: {type: integer, description: line of the definition}
+                    matches:
+                      type: integer
+                      description: targets and circuits that the rule matches now
+                    reason: {type: string, description: reason that the rule states}
+                    rule: {type: string, description: 'kind of the rule, such as at_least'}
               step: {type: string, description: "current step of the bundle's rollout"}
               verdict:
                 type: string

@@ -7,7 +7,7 @@ group := "/apis/regent.example/v1alpha1"
 
 message := "Regent was uninstalled, so this resource has no effect"
 
-patch := {"status": {"reason": message, "conditions": [{
+patch := {"status": {"reason": message, "problems": null, "rules": null, "conditions": [{
 	"type": "Ready",
 	"status": "False",
 	"reason": "Uninstalled",

@@ -294,6 +294,35 @@ TEST(quiet_circuit_is_skipped_until_it_changes)
 	assert_null(status_cache_find(m.seen, str_from_c(key)));
 }
 
+TEST(only_objects_of_custom_resources_get_a_current_reason)
+{
+	static const char owner[] = "\"managed_by\":{\"agent\":\"a\",\"resource\":\"r\","
+				    "\"uid\":\"u\",\"generation\":1}";
+	static const char *const keys[] = { "eu/b/deployment/web", "eu/b/circuit/pay" };
+	uint64_t spec_hash = 0;
+
+	for (int release = 0; release < 2; release++) {
+		does(m.f, STATE_PUT_TARGET,
+		    json(m.f, "{\"key\":\"%s\",%s,\"spec\":{\"min\":1,\"labels\":{\"v\":\"%d\"}}}",
+			keys[0], owner, release));
+		does(m.f, STATE_PUT_CIRCUIT,
+		    json(m.f, "{\"key\":\"%s\",%s,\"spec\":{}}", keys[1], owner));
+		run_30_s();
+		run_30_s();
+		/* A new label keeps the evidence of an oscillation. */
+		assert_true(release == 0 ||
+		    spec_hash == status_cache_find(m.seen, str_from_c(keys[0]))->sizing.spec_hash);
+		spec_hash = status_cache_find(m.seen, str_from_c(keys[0]))->sizing.spec_hash;
+	}
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+		assert_non_null(status_cache_find(m.seen, str_from_c(keys[i]))->reason);
+		does(m.f, i == 0 ? STATE_DELETE_TARGET : STATE_DELETE_CIRCUIT,
+		    json(m.f, "{\"key\":\"%s\",%s}", keys[i], owner));
+	}
+	assert_null(status_cache_find(m.seen, STR("eu/a/deployment/x"))->reason);
+	run_30_s();
+}
+
 TEST(flood_of_events_leaves_other_namespaces_their_turn)
 {
 	struct event_queue *queue = keep_alive(event_queue_new());

@@ -679,6 +679,68 @@ TEST(warnings_keep_their_identity_and_are_bounded)
 	assert_string_equal(after(40), "");
 }
 
+/* Returns a page of the command from which an agent writes the status of custom resources. */
+static struct wire_resource_status
+resource_status(struct str cursor)
+{
+	struct wire_resource_status page;
+
+	send_command(arena_printf(m.f->arena,
+			 "{\"cmd\":\"resource status\","
+			 "\"args\":{\"region\":\"eu\",\"cursor\":\"" STR_FMT "\"}}",
+			 STR_ARG(cursor)),
+	    STR(""));
+	expect_outcome(OK, NULL);
+	wire_resource_status_read(m.response.result, &page);
+	return page;
+}
+
+static const char *
+json_text(struct value v)
+{
+	struct buf out = { 0 };
+
+	value_to_json(v, JSON_COMPACT, &out);
+	return buf_move(m.f->arena, &out).p;
+}
+
+TEST(custom_resource_gets_its_problems_without_their_private_causes)
+{
+	target.is_managed = true;
+	target.actuator = value_string_c("n1");
+	add_match(&circuit, RULE_WARN, 0);
+	liveness_touch(m.registry, STR("us/n1"), clock_mono_ns());
+	assert_string_equal(after(11), "actuator_missing policy_warning");
+	assert_true(report_has("runs in region us"));
+	assert_non_null(strstr(json_text(resource_status(STR("")).objects), "actuator_missing"));
+	assert_null(strstr(json_text(m.response.result), "region us"));
+	assert_null(strstr(json_text(m.response.result), "policy_warning"));
+	assert_false(resource_status(STR("")).is_stalled);
+	ticking = false;
+	after(60);
+	assert_true(resource_status(STR("")).is_stalled);
+}
+
+TEST(pages_of_resources_with_many_problems_fit_a_message)
+{
+	enum { N_TARGETS = 400 };
+	struct wire_resource_status page = { .next = STR("") };
+	size_t n_objects = 0;
+
+	target.is_managed = true;
+	for (int i = 0; i < RULE_WARNINGS_MAX; i++)
+		add_match(&target, RULE_WARN, 0)->reason = arena_printf(m.f->arena, "%0400d", i);
+	after(1);
+	for (int i = 1; i < N_TARGETS; i++)
+		tick_target(arena_printf(m.f->arena, WEB "-%d", i));
+	do {
+		page = resource_status(page.next);
+		assert_in_range(strlen(json_text(page.objects)), 1000, WIRE_AGENT_MAX / 2);
+		n_objects += page.objects.len;
+	} while (page.next.len != 0);
+	assert_int_equal(n_objects, N_TARGETS);
+}
+
 TEST(other_region_of_an_agent_needs_a_role_there)
 {
 	target.actuator = value_string_c("n1");

@@ -214,6 +214,37 @@ TEST(symptoms_that_begin_early_and_end_late_are_one_incident)
 	assert_string_equal(messages, ONE_INCIDENT);
 }
 
+/* Returns the JSON of the problems that the custom resource of a tier gets. */
+static const char *
+resource_problems(int tier)
+{
+	struct buf out = { 0 };
+	struct value objects;
+
+	send_command("{\"cmd\":\"resource status\",\"args\":{\"region\":\"eu\"}}", STR(""));
+	expect_outcome(OK, NULL);
+	objects = wire_get(m.response.result, "objects");
+	for (uint32_t i = 0; i < objects.len; i++)
+		if (str_eq_c(wire_str_or(objects.items[i], "key", STR("")), tiers[tier].key))
+			value_to_json(wire_get(wire_get(objects.items[i], "health"), "problems"),
+			    JSON_COMPACT, &out);
+	return buf_move(m.f->arena, &out).p;
+}
+
+TEST(resource_of_a_caller_gets_the_problem_that_hides_its_own)
+{
+	for (int i = 0; i < N_TIERS; i++)
+		tiers[i].result.is_managed = true;
+	set_failing(WEB, CATALOG, true);
+	set_waiting(WEB, CATALOG, true);
+	assert_string_equal(after(200), OUTAGE);
+	assert_non_null(strstr(resource_problems(WEB), "catalog is in trouble"));
+	assert_string_equal(resource_problems(N_TIERS - 1), "[]");
+	circuit.state = ROW_OPEN;
+	IGNORE_RESULT(after(20));
+	assert_non_null(strstr(resource_problems(CART), "circuit_open"));
+}
+
 TEST(problem_of_the_callee_that_outlasts_the_waits_is_no_new_incident)
 {
 	set_failing(WEB, CATALOG, true);
