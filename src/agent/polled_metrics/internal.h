@@ -35,7 +35,6 @@ struct source {
 	struct poll poll; /* A resource uses that of its namespace instead. */
 	struct polled_target *target;
 	char *name;
-	bool in_spec;
 	bool only_counts_calls; /* It is a scrape of request_rate without a goal. */
 	bool counts_jobs; /* It is a scrape with `running`. */
 	bool is_plugin_cpu; /* It is the `resource` cpu, which the actuator's plugin measures. */

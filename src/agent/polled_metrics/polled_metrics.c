@@ -25,7 +25,7 @@ static const struct {
 	unsigned concurrency;
 	size_t cost_per_s; /* Polling slows down to stay below this rate. */
 } kinds[METRIC_FROM__COUNT] = {
-#define SOURCE(id, reader, shape, label, hpa_reason, ...) { __VA_ARGS__ },
+#define SOURCE(id, reader, shape, label, ...) { __VA_ARGS__ },
 #include "api/row/metric_sources.def"
 };
 
@@ -112,8 +112,7 @@ text_copy(struct str text)
 }
 
 static void
-source_add(struct polled_target *target, struct arena *arena, const struct metric_entry *entry,
-    bool in_spec)
+source_add(struct polled_target *target, struct arena *arena, const struct metric_entry *entry)
 {
 	struct str name = metric_entry_name(arena, entry);
 	struct source *source = &target->sources[target->n_sources];
@@ -130,7 +129,6 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 	*source = (struct source){ .poll = { target->namespace->poll.metrics, from },
 		.target = target,
 		.name = text_copy(name),
-		.in_spec = in_spec,
 		.is_plugin_cpu = is_plugin_cpu,
 		.added_ns = clock_mono_ns(),
 		.only_counts_calls = metric_entry_only_counts_calls(entry),
@@ -360,13 +358,12 @@ target_add(struct polled_metrics *metrics, struct str key, const struct row_targ
 		target->has_cpu_goal |= metric_entry_is_cpu_goal(&entry);
 		if (target->has_workload ? metric_is_sampled(entry.from) :
 					   is_polled_from_plugin(row, &entry))
-			source_add(target, arena, &entry, true);
+			source_add(target, arena, &entry);
 	}
 	for (unsigned i = 0; target->has_workload && i < POD_RESOURCES; i++)
 		source_add(target, arena,
 		    &(struct metric_entry){ .from = METRIC_FROM_RESOURCE,
-			.resource = str_from_c(pod_resource_name(i)) },
-		    false);
+			.resource = str_from_c(pod_resource_name(i)) });
 	if (target->has_workload && scaling_spec_has_ingress(&row->spec)) {
 		target->ingress = ingress_target_new(target);
 		ingress_scraper_invalidate(metrics->ingress);
@@ -547,26 +544,6 @@ polled_metrics_free(struct polled_metrics *metrics)
 }
 
 /* Results */
-
-const char *
-polled_metrics_error(const struct polled_metrics *metrics, struct str key, const char **ret_reason)
-{
-	const struct polled_target *target = metrics == NULL ? NULL :
-							       map_get(&metrics->targets, key);
-	const struct workload *workload = target == NULL ? NULL : workload_get(metrics, key);
-
-	for (size_t i = 0; workload != NULL && i < target->n_sources; i++) {
-		const struct source *source = &target->sources[i];
-		const struct metric_traits *traits = &metric_traits[source->poll.from];
-
-		if (source->in_spec && source->error != NULL &&
-		    (workload->requested != 0 || traits->shape == METRIC_SHAPE_TOTAL)) {
-			*ret_reason = traits->hpa_reason;
-			return source->error;
-		}
-	}
-	return NULL;
-}
 
 static struct value
 sample_encode(const struct source *source, struct arena *arena)

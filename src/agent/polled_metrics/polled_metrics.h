@@ -22,12 +22,6 @@ void polled_metrics_free(struct polled_metrics *metrics);
 /* Follows a change of the state cache, within a second. */
 void polled_metrics_refresh(struct polled_metrics *metrics);
 
-/* Returns why a metric that the target's spec names cannot be read, or NULL. Then sets
- * `*ret_reason` to the reason that an HPA's condition would have, such as
- * FailedGetResourceMetric. Both are valid until control returns to the event loop. */
-const char *polled_metrics_error(const struct polled_metrics *metrics, struct str key,
-    const char **ret_reason);
-
 /* Returns the samples of the targets that have new ones, as {key: {name: sample}} in
  * `arena`, or undefined. What exceeds the size of one report waits for the next call. */
 struct value polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena);

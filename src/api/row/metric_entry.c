@@ -5,8 +5,8 @@
 #include "api/wire/wire.h"
 
 const struct metric_traits metric_traits[METRIC_FROM__COUNT] = {
-#define SOURCE(id, reader, shape, label, hpa_reason, ...) \
-	{ METRIC_READER_##reader, METRIC_SHAPE_##shape, label, hpa_reason },
+#define SOURCE(id, reader, shape, label, ...) \
+	{ METRIC_READER_##reader, METRIC_SHAPE_##shape, label },
 #include "api/row/metric_sources.def"
 };
 

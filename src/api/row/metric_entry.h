@@ -27,7 +27,6 @@ struct metric_traits {
 		METRIC_SHAPE_PER_POD,
 	} shape;
 	const char *label; /* The `source` in input.metric_status. */
-	const char *hpa_reason; /* Of the condition that reports a failed poll. */
 };
 /* The rows of metric_sources.def. */
 extern const struct metric_traits metric_traits[METRIC_FROM__COUNT];

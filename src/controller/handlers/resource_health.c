@@ -62,12 +62,12 @@ index_matches(struct resource_health *index, const struct status_object *object)
 {
 	const struct rule_facts *facts = &object->facts.rules;
 	const uint64_t identity[] = { object->kind, facts->policy.activations[LEVEL_NAMESPACE] };
-	struct subject *namespace = get_subject(index, str_from_c(object->group->name));
+	struct subject *scope = get_subject(index, str_from_c(object->group->name));
 
-	namespace->hash += hash_bytes(identity, sizeof(identity));
+	scope->hash += hash_bytes(identity, sizeof(identity));
 	for (size_t i = 0; i < facts->uses.n; i++)
 		if (facts->uses.items[i].level == LEVEL_NAMESPACE)
-	namespace->hash += hash_bytes(&facts->uses.items[i].id, sizeof(uint64_t));
+			scope->hash += hash_bytes(&facts->uses.items[i].id, sizeof(uint64_t));
 }
 
 void
