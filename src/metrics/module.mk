@@ -71,6 +71,7 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/metric_buckets.h \
 	src/metrics/window/impute.c \
 	src/metrics/window/internal.h \
+	src/metrics/window/own_calls.c \
 	src/metrics/window/prefix_sum.c \
 	src/metrics/window/prefix_sum.h \
 	src/metrics/window/query.c \

@@ -199,6 +199,7 @@ struct part {
 	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
 	struct prefix seconds; /* Of struct shares; circuits only. */
 	struct latest_calls latest; /* Targets only. */
+	bool has_read_ingress;
 	struct replica_set *replicas; /* NULL until a bucket lists replicas. */
 	struct prefix intervals;
 	int64_t flows_from_s, flows_to_s; /* Range with flows; 0 if none. */
@@ -241,9 +242,15 @@ struct call_coverage {
 	int64_t listed_from_s; /* The oldest bucket with a list of replicas. */
 	int64_t replica_s; /* The newest bucket with a replica. */
 	int64_t anonymous_s; /* The newest bucket with calls, but without a replica. */
-	int64_t own_s; /* The newest bucket with calls that were not counted at the ingress. */
 	int64_t sampled_from_s; /* When the first sampled counts became steady. */
 	struct call_gap *gaps; /* NULL until a source is lost. */
+};
+
+/* The calls that a service has reported itself, if its ingress is counted too. */
+struct own_calls {
+	int64_t last_s; /* The time of the sums. */
+	double recent; /* A sum that fades exponentially. */
+	double unmatched; /* Those of them for which no call of the ingress has been left out. */
 };
 
 /* The ended calls that have a latency, and the sum of those latencies. */
@@ -251,6 +258,7 @@ enum duration_sum { DURATION_CALLS, DURATION_US, DURATION__COUNT };
 
 struct series {
 	struct call_coverage calls;
+	struct own_calls own;
 	int64_t overflow_s; /* The newest bucket with an overflow_index; 0 if none. */
 	unsigned overflow_index;
 	char *key;
@@ -460,8 +468,6 @@ bool replicas_are_listed(const struct series *series, int64_t at_s);
 /* Computes the result of window_store_replicas(). */
 struct window_replicas window_replicas(const struct window_store *store, struct str key,
     struct str target, int64_t from_s, int64_t at_s);
-/* Returns true if a source other than the ingress has recently reported calls of the target. */
-bool series_has_own_calls(const struct series *series, int64_t at_s);
 /* Returns the partition of the one agent that counts the target's calls, at its pods or at the
  * ingress. Returns NULL if there is no such agent, or if it is silent. */
 const struct part *series_active_scraper(const struct series *series, int64_t at_s);
@@ -643,3 +649,12 @@ void window_surge(const struct window_store *store, struct str key, int64_t now_
 
 /* Returns an agent's value of a gauge in the second `at`, or -1 (gauge.c). */
 double gauge_sample(const struct part *part, size_t gauge, int64_t at);
+
+/* -- A service's own calls beside those of its ingress (own_calls.c) -- */
+
+/* Records `n` ended calls that the service has reported for the second `at_s`. */
+void own_calls_add(struct own_calls *own, uint64_t n, int64_t at_s);
+/* Returns true if the service has reported the `n` ended calls of a bucket from the ingress too. */
+bool own_calls_match(struct own_calls *own, uint64_t n, int64_t at_s);
+/* Returns true if a source other than the ingress counts the target's calls. */
+bool series_has_own_calls(const struct series *series, int64_t at_s);

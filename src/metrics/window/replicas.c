@@ -143,41 +143,43 @@ replicas_free(struct part *part)
 
 /* -- Expected agents -- */
 
-bool
-series_has_own_calls(const struct series *series, int64_t at_s)
-{
-	return series->calls.own_s != 0 && series->calls.own_s >= at_s - WINDOW_EXPECTED_S;
-}
-
-const struct part *
-series_active_scraper(const struct series *series, int64_t at_s)
+static const struct part *
+find_active_scraper(const struct series *series, int64_t at_s)
 {
 	const struct part *part;
 
-	if (series->scraper == NULL || (!series->is_scraped && series_has_own_calls(series, at_s)))
+	if (series->scraper == NULL)
 		return NULL;
 	part = map_get(&series->parts, str_from_c(series->scraper));
 	return part != NULL && presence_is_active(&part->presence, at_s) ? part : NULL;
 }
 
+const struct part *
+series_active_scraper(const struct series *series, int64_t at_s)
+{
+	bool is_only_source = series->is_scraped || !series_has_own_calls(series, at_s);
+
+	return is_only_source ? find_active_scraper(series, at_s) : NULL;
+}
+
+static bool
+has_only_calls(const struct part *part)
+{
+	struct shares shares = part_shares(&part->intervals, 1, part->intervals.head + 1);
+
+	return part->gauges == NULL && shares.v[SHARE_CPU] + shares.v[SHARE_MEMORY] == 0;
+}
+
 bool
 part_is_expected(const struct series *series, const struct part *part, int64_t at_s)
 {
-	struct shares shares;
+	/* One agent scrapes all pods, or all proxies, so it replaces the one that did so before. */
+	bool is_replaced = (series->is_scraped || part->has_read_ingress) &&
+	    find_active_scraper(series, at_s) != NULL;
 
 	if (!presence_is_expected(&part->presence, at_s) || reporter_has_left(part->agent, at_s))
 		return false;
-	if (series->scraper == NULL || presence_is_active(&part->presence, at_s))
-		return true;
-	shares = part_shares(&part->intervals, 1, part->intervals.head + 1);
-	if (part->gauges != NULL || shares.v[SHARE_CPU] + shares.v[SHARE_MEMORY] != 0)
-		return true;
-	/* An agent that has only counted arrivals at the ingress leaves no calls uncounted. */
-	if (!series->is_scraped && shares.v[SHARE_REQUESTS] == 0 &&
-	    series_has_own_calls(series, at_s))
-		return false;
-	/* One agent scrapes all pods, so it replaces the agent that did so before. */
-	return series_active_scraper(series, at_s) == NULL;
+	return !is_replaced || presence_is_active(&part->presence, at_s) || !has_only_calls(part);
 }
 
 /* -- Queries -- */

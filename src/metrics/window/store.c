@@ -446,16 +446,18 @@ without_instance(const struct metric_bucket *bucket, struct generation_flow word
 	return ret;
 }
 
-/* Returns true if a bucket's ended calls are from the series' one source of them. A service's own
- * metrics have the calls that pass the ingress, and also those that do not. */
+/* Returns true if a bucket's ended calls count, because no preferred source has them too. */
 static bool
-is_source_of_calls(const struct series *series, bool is_from_scraper, struct str endpoint,
+accept_calls(struct series *series, bool is_from_scraper, const struct metric_bucket *bucket,
     int64_t at)
 {
 	if (series->is_scraped)
-		return is_from_scraper && str_eq_c(endpoint, METRIC_ENDPOINT_PODS);
-	return !str_eq_c(endpoint, METRIC_ENDPOINT_INGRESS) ||
-	    (is_from_scraper && !series_has_own_calls(series, at));
+		return is_from_scraper && str_eq_c(bucket->endpoint, METRIC_ENDPOINT_PODS);
+	if (str_eq_c(bucket->endpoint, METRIC_ENDPOINT_INGRESS))
+		return is_from_scraper && !own_calls_match(&series->own, bucket->sums.requests, at);
+	if (series->has_ingress)
+		own_calls_add(&series->own, bucket->sums.requests, at);
+	return true;
 }
 
 /* Removes the calls that do not come from the series' one source of them. Rejections
@@ -472,9 +474,7 @@ remove_foreign_calls(struct series *series, struct str agent, struct metric_buck
 	is_from_scraper = series->scraper != NULL && str_eq_c(agent, series->scraper);
 	if (is_ingress && !(is_from_scraper && series->has_ingress))
 		bucket->arrivals = (struct arrival_counts){ 0 };
-	if (!is_ingress && sums->requests != 0)
-		series->calls.own_s = MAX(series->calls.own_s, at);
-	if (is_source_of_calls(series, is_from_scraper, bucket->endpoint, at))
+	if (accept_calls(series, is_from_scraper, bucket, at))
 		return;
 	sums->requests = sums->errors = sums->slow = sums->retries = sums->overloads = 0;
 	bucket->n_latency = bucket->n_flows = bucket->lost_s = bucket->overflow_index = 0;
@@ -500,7 +500,7 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 		store->counts.unauthorized++;
 		return WINDOW_UNAUTHORIZED;
 	}
-	remove_foreign_calls(series, report->agent, &service_bucket, MIN(at, now_s));
+	remove_foreign_calls(series, report->agent, &service_bucket, now_s);
 	if (at <= now_s - WINDOW_LATE_MAX_S || at <= 0) {
 		if (series != NULL && at > 0)
 			series_add_late(series, report->agent, &service_bucket, at);
@@ -526,6 +526,8 @@ add_bucket(struct window_store *store, struct agent *agent, const struct metric_
 		return WINDOW_FULL;
 	store->counts.accepted += fits;
 	if (part != NULL && !series->is_circuit) {
+		part->has_read_ingress |= series->has_ingress &&
+		    str_eq_c(bucket->endpoint, METRIC_ENDPOINT_INGRESS);
 		fits = replicas_put(store, series, part, &service_bucket, at);
 		store->counts.full += !fits;
 	}

@@ -316,7 +316,7 @@ struct window_watch {
 	 * which is empty while there is none. */
 	bool is_scraped;
 	/* METRIC_ENDPOINT_INGRESS counts only if this is set, and only from `scraper`. Its ended
-	 * calls count only while no other source reports any. */
+	 * calls count only as far as they exceed those of the other sources. */
 	bool has_ingress;
 	struct str scraper;
 	/* The custom gauges to keep. Others are dropped. */

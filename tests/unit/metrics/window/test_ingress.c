@@ -97,14 +97,29 @@ TEST(own_calls_replace_those_of_the_ingress)
 	window_store_free(store);
 }
 
-TEST(ingress_does_not_stand_in_for_own_calls_that_have_just_stopped)
+TEST(ingress_makes_up_for_own_calls_that_are_missing)
+{
+	static const uint64_t own_rates[] = { 0, 2, 19, 20 };
+
+	for (size_t i = 0; i < ARRAY_LEN(own_rates); i++) {
+		struct window_store *store = with_bypass();
+
+		for (int64_t s = STEADY; s < STEADY + 300; s++) {
+			ingress(store, "a", 20, s);
+			middleware(store, own_rates[i], 0, s);
+		}
+		assert_float_equal(rate(store, STEADY + 300), 20, 1);
+		window_store_free(store);
+	}
+}
+
+TEST(silent_agent_of_the_service_is_missed_beside_the_ingress)
 {
 	struct window_store *store = with_bypass();
 
-	for (int64_t s = STEADY; s < STEADY + 100; s++)
+	for (int64_t s = STEADY; s < STEADY + 400; s++)
 		ingress(store, "a", 20, s);
-	assert_int_not_equal(read_window(store, TARGET, 60, STEADY + 100)->calls,
-	    WINDOW_CALLS_KNOWN);
+	assert_true(read_window(store, TARGET, 60, STEADY + 400)->coverage < 0.9);
 	window_store_free(store);
 }
 
