@@ -8,7 +8,15 @@ enum {
 	UNTIMED_MAX_S = FLUSH_S + 2, /* After this time, no durations will come for a call. */
 	/* The controllers have filled a longer gap, so its calls must not count again. */
 	PAUSE_MAX_S = 5,
+	RECENT_SCRAPES = 10, /* The time constants of the two rates of responses. */
+	USUAL_SCRAPES = 60,
+	USUAL_BATCHES = USUAL_SCRAPES / FLUSH_S,
+	FAILURES_PER_USUAL_CALL = 3, /* More would show a load beyond what one surge may order. */
 };
+/* Clients give up after a second or more. If a queue is the cause, the calls that are still
+ * answered take at least this much longer, both in seconds and as a factor. */
+#define SLOWER_S 0.5
+#define SLOWER_FACTOR 1.5
 
 static double
 increase(double before, double now)
@@ -22,49 +30,110 @@ held_calls(const struct backend_totals *totals)
 	return totals->in_flight + totals->pending;
 }
 
-/* Canceled calls */
+double
+backend_flow_unanswered(const struct backend_flow *flow)
+{
+	return MAX(held_calls(&flow->last) - flow->open_streams, 0);
+}
+
+/* Canceled calls
+ *
+ * In an overload, all calls are canceled, because the clients give up before Envoy's timeout of
+ * 15 s. They must then count as failures, or the target would look idle. But a stranger can also
+ * send requests and hang up, which is no load. The answered calls tell the two apart. */
+
+static bool
+are_answers_slow(const struct backend_flow *flow)
+{
+	double usual_s = flow->answered.usual_s;
+
+	return flow->answered.recent_s > MAX(SLOWER_FACTOR * usual_s, usual_s + SLOWER_S);
+}
+
+/* Returns how many canceled calls per second may be failures of the service. */
+static double
+credible_failure_rate(const struct backend_flow *flow)
+{
+	double usual = flow->answered.usual_rate, recent = flow->answered.recent_rate;
+	double noise = 3 * sqrt(usual / (2 * RECENT_SCRAPES)); /* Three standard errors. */
+	/* Without any answers, nothing tells. One failure keeps the replicas, and buys few. */
+	double least = recent * RECENT_SCRAPES < 1 ? 1 : 0;
+	bool has_fallen = usual - recent > noise;
+
+	if (are_answers_slow(flow) || (has_fallen && recent < usual / 2))
+		return MAX(FAILURES_PER_USUAL_CALL * usual, least);
+	return MAX(has_fallen ? usual - recent : 0, least); /* One replica may hang. */
+}
 
 struct canceled_calls {
-	double after_wait, at_once;
+	double failed, ignored;
 };
 
-/* Finds the calls that have begun, are no longer in flight, and have got no response.
- *
- * In an overload, those are all calls, because the clients give up before Envoy's timeout of 15 s.
- * They must then count as failures, or the target would look idle. But a stranger can also send
- * requests and hang up at once, which is no load. Calls have waited if the previous scrape found
- * more of them in flight than the answered calls explain, by three standard deviations. */
+/* Finds the calls that have begun, are no longer in flight, and have got no response. */
 static struct canceled_calls
 find_canceled(struct backend_flow *flow, const struct backend_totals *now, double arrived,
-    double responses)
+    double responses, double elapsed_s)
 {
-	double explained = flow->timed_in_flight + 3 * sqrt(flow->timed_in_flight) + 1;
-	double waiting = MAX(held_calls(&flow->last) - flow->open_streams - explained, 0);
 	double ended = arrived - (held_calls(now) - held_calls(&flow->last));
 	/* A stream or a download has its response when it begins, and ends later. */
 	double unanswered = ended - responses - flow->open_streams;
-	double canceled = MAX(unanswered, 0), after_wait = MIN(canceled, floor(waiting));
+	double canceled = MAX(unanswered, 0);
+	/* A call that the previous scrape did not find in flight has waited for under a second. */
+	double after_wait = MIN(canceled, backend_flow_unanswered(flow));
+	double failed = MIN(after_wait, round(credible_failure_rate(flow) * elapsed_s));
 
 	flow->open_streams = MIN(canceled - unanswered, held_calls(now));
-	return (struct canceled_calls){ after_wait, canceled - after_wait };
+	return (struct canceled_calls){ failed, canceled - failed };
 }
 
-/* Applies Little's law to a batch whose calls took `total_s` together. The result rises only
- * slowly, because the long waits of an overload would otherwise explain its canceled calls too. */
+/* A fault does not become usual, however long it lasts. */
 static void
-track_timed_in_flight(struct backend_flow *flow, double total_s)
+track_responses(struct backend_flow *flow, double rate, bool is_failing)
 {
-	const double growth_max = 1.25; /* It triples within half a minute. */
-	double highest = flow->is_playing ? growth_max * flow->timed_in_flight + 1 : INFINITY;
+	unsigned n = flow->answered.n_scrapes = MIN(flow->answered.n_scrapes + 1, USUAL_SCRAPES);
 
-	flow->timed_in_flight = MIN(total_s / FLUSH_S, highest);
+	flow->answered.recent_rate += (rate - flow->answered.recent_rate) / MIN(n, RECENT_SCRAPES);
+	if (!is_failing)
+		flow->answered.usual_rate += (rate - flow->answered.usual_rate) / n;
+}
+
+static void
+track_duration(struct backend_flow *flow, double mean_s)
+{
+	if (flow->answered.usual_s == 0)
+		flow->answered.usual_s = mean_s;
+	else if (flow->failure_rate == 0)
+		flow->answered.usual_s += (mean_s - flow->answered.usual_s) / USUAL_BATCHES;
+	flow->answered.recent_s = mean_s;
 }
 
 /* The playout */
 
+/* A WebSocket's lifetime is no work, but the histogram does not tell it from a long call. Each one
+ * that has been opened therefore excuses one long duration. */
+static void
+remove_sockets(struct backend_flow *flow, struct update_builder *builder)
+{
+	struct metric_update *update = &builder->update;
+	unsigned first = hist_index(LONG_CALL_MS * 1000.0);
+
+	while (update->n_latency != 0 && flow->open_sockets >= 1) {
+		struct hist_pair *longest = &builder->pairs[update->n_latency - 1];
+		uint32_t n = (uint32_t)MIN(flow->open_sockets, (double)longest->count);
+
+		if (longest->index < first)
+			break;
+		flow->open_sockets -= n;
+		longest->count -= n;
+		update->n_latency -= longest->count == 0;
+	}
+}
+
 static void
 add_latency(struct backend_flow *flow, const struct metric_update *update)
 {
+	double calls = 0, total_us = 0;
+
 	for (size_t i = 0; i < update->n_latency; i++) {
 		const struct hist_pair *added = &update->latency[i];
 		size_t k = 0;
@@ -77,7 +146,11 @@ add_latency(struct backend_flow *flow, const struct metric_update *update)
 			    (struct hist_pair){ .index = added->index });
 		flow->playout.latency.items[k].count = (uint32_t)MIN(METRIC_COUNT_MAX,
 		    (uint64_t)flow->playout.latency.items[k].count + added->count);
+		calls += added->count;
+		total_us += added->count * hist_middle(added->index);
 	}
+	if (calls != 0)
+		track_duration(flow, total_us / calls / 1e6);
 }
 
 static void
@@ -102,18 +175,18 @@ release_timed(struct backend_flow *flow, const struct series_totals *before,
 	struct update_builder builder;
 
 	if (timed == 0) {
-		if (now_ns - flow->released_ns < UNTIMED_MAX_S * NS_PER_S)
-			return;
-		flow->timed_in_flight = 0;
-		release(flow, flow->untimed, FLUSH_S, now_ns);
+		if (now_ns - flow->released_ns >= UNTIMED_MAX_S * NS_PER_S)
+			release(flow, flow->untimed, FLUSH_S, now_ns);
 		return;
 	}
-	track_timed_in_flight(flow, increase(before->sum, now->sum) * now->unit_factor);
 	/* The histogram of a back end appears with its first call. */
 	for (size_t i = 0; before->buckets.n == 0 && i < now->buckets.n; i++)
 		vec_push(&zero.buckets, (struct bucket){ .le = now->buckets.items[i].le });
-	if (series_totals_latency(before->buckets.n == 0 ? &zero : before, now, slo_ms, &builder))
+	if (series_totals_latency(before->buckets.n == 0 ? &zero : before, now, slo_ms, &builder)) {
+		remove_sockets(flow, &builder);
 		add_latency(flow, &builder.update);
+	}
+	flow->open_sockets = MIN(flow->open_sockets, held_calls(&flow->last));
 	series_totals_fini(&zero);
 	/* The first batch also has calls from before the first scrape. */
 	release(flow, flow->is_playing ? flow->untimed - after_flush : timed, FLUSH_S, now_ns);
@@ -148,36 +221,67 @@ backend_flow_play(struct backend_flow *flow, struct metric_sums *sums, struct hi
 
 /* Scrapes */
 
+static double
+elapsed_since_scrape_s(const struct backend_flow *flow, int64_t now_ns)
+{
+	return (double)MAX(now_ns - flow->last_ns, NS_PER_MS) / NS_PER_S;
+}
+
+/* The calls of a process that has been replaced since the last scrape. */
+struct unseen_calls {
+	double arrived, ended;
+};
+
 static void
 add_increases(struct backend_flow *flow, const struct proxy_engine *engine,
-    struct backend_totals *now, double elapsed_s, double slo_ms, int64_t now_ns)
+    struct backend_totals *now, struct unseen_calls unseen, double slo_ms, int64_t now_ns)
 {
 	const struct backend_totals *last = &flow->last;
+	double elapsed_s = elapsed_since_scrape_s(flow, now_ns);
 	double arrived = increase(last->begun + last->pending, now->begun + now->pending);
 	double successes = increase(last->successes, now->successes);
 	double failures = increase(last->failures, now->failures);
-	struct canceled_calls canceled = { .at_once = increase(last->abandoned, now->abandoned) };
+	struct canceled_calls canceled = { .ignored = increase(last->abandoned, now->abandoned) };
 
 	if (engine->omits_canceled_calls)
-		canceled = find_canceled(flow, now, arrived, successes + failures);
-	failures += canceled.after_wait;
-	flow->arrival_rate = MAX(arrived - canceled.at_once, 0) / elapsed_s;
+		canceled = find_canceled(flow, now, arrived, successes + failures, elapsed_s);
+	successes += unseen.ended;
+	track_responses(flow, (successes + failures) / elapsed_s, canceled.failed != 0);
+	failures += canceled.failed;
+	flow->arrival_rate = MAX(arrived + unseen.arrived - canceled.ignored, 0) / elapsed_s;
 	flow->failure_rate = failures / elapsed_s;
 	flow->playout.failures += failures;
 	flow->untimed += successes;
+	flow->open_sockets += increase(last->upgrades, now->upgrades);
 	if (engine->has_durations)
 		release_timed(flow, &last->durations, &now->durations, successes, slo_ms, now_ns);
 	else
-		release(flow, successes, (unsigned)round(elapsed_s), now_ns);
+		release(flow, flow->untimed, (unsigned)round(elapsed_s), now_ns);
+}
+
+/* Makes all that a new process has counted an increase, and estimates what the old one will never
+ * report. After a reload of HAProxy, that process finishes the calls that it had in flight. */
+static struct unseen_calls
+restart(struct backend_flow *flow, const struct backend_totals *now, double elapsed_s)
+{
+	double arrived = round(MAX(flow->answered.recent_rate * elapsed_s - now->begun, 0));
+	struct unseen_calls unseen = { arrived,
+		arrived + MIN(backend_flow_unanswered(flow), (double)METRIC_COUNT_MAX) };
+
+	series_totals_fini(&flow->last.durations);
+	flow->last = (struct backend_totals){ 0 };
+	flow->open_streams = flow->open_sockets = 0;
+	return unseen;
 }
 
 void
 backend_flow_update(struct backend_flow *flow, const struct proxy_engine *engine,
     const struct backend_totals *totals, double slo_ms, int64_t now_ns)
 {
-	double elapsed_s = (double)MAX(now_ns - flow->last_ns, NS_PER_MS) / NS_PER_S;
+	double elapsed_s = elapsed_since_scrape_s(flow, now_ns);
 	bool has_restarted = totals->begun < flow->last.begun;
 	struct backend_totals now = *totals;
+	struct unseen_calls unseen = { 0 };
 
 	memset(&now.durations.buckets, 0, sizeof(now.durations.buckets));
 	for (size_t i = 0; i < totals->durations.buckets.n; i++)
@@ -186,16 +290,15 @@ backend_flow_update(struct backend_flow *flow, const struct proxy_engine *engine
 	    counter_trend_accept(&flow->trend,
 		(struct counter_step){
 		    flow->last.begun, now.begun, elapsed_s, has_restarted, .is_proxy = true });
-	if (has_restarted) { /* All that the new process has counted is new. */
-		series_totals_fini(&flow->last.durations);
-		flow->last = (struct backend_totals){ 0 };
-		flow->open_streams = 0;
-	}
+	if (has_restarted)
+		unseen = restart(flow, &now, elapsed_s);
 	if (flow->has_rates) {
-		add_increases(flow, engine, &now, elapsed_s, slo_ms, now_ns);
+		add_increases(flow, engine, &now, unseen, slo_ms, now_ns);
 	} else {
 		flow->arrival_rate = flow->failure_rate = flow->untimed = 0;
-		flow->open_streams = held_calls(&now);
+		/* Without an upgrade, a stream is rare, and a waiting call is more likely. */
+		flow->open_sockets = MIN(now.upgrades, held_calls(&now));
+		flow->open_streams = engine->omits_canceled_calls ? flow->open_sockets : 0;
 		flow->released_ns = now_ns;
 		flow->is_playing = false;
 	}

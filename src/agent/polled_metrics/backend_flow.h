@@ -20,7 +20,12 @@ struct backend_flow { /* Zero-initialize it. */
 	int64_t last_ns; /* 0 before the first scrape. */
 	struct counter_trend trend;
 	double open_streams; /* The calls in flight that may have had their response already. */
-	double timed_in_flight; /* The mean number that the latest batch of durations explains. */
+	double open_sockets; /* The upgraded calls whose durations may still come. */
+	struct { /* Moving averages that show whether the answered calls suffer. */
+		unsigned n_scrapes;
+		double usual_rate, recent_rate; /* Responses per second. */
+		double usual_s, recent_s; /* Their mean duration; 0 before the first batch. */
+	} answered;
 	double untimed; /* Successful calls that wait for their durations. */
 	int64_t released_ns; /* When they were last moved to the playout. */
 	struct {
@@ -33,6 +38,9 @@ struct backend_flow { /* Zero-initialize it. */
 /* Records a scrape at the monotonic time `now_ns`. `slo_ms` is the target's SLO, or 0. */
 void backend_flow_update(struct backend_flow *flow, const struct proxy_engine *engine,
     const struct backend_totals *totals, double slo_ms, int64_t now_ns);
+
+/* Returns the calls in flight at the latest scrape that have had no response yet. */
+double backend_flow_unanswered(const struct backend_flow *flow);
 
 /* Adds the ended calls of one second to `sums`, and their durations to `latency`. */
 void backend_flow_play(struct backend_flow *flow, struct metric_sums *sums, struct hist *latency);

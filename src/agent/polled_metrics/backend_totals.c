@@ -66,7 +66,7 @@ add_responses(struct backend_totals *totals, struct str class, double n)
 		totals->successes += n;
 	else
 		totals->abandoned += n;
-	totals->durations.has_unlabeled_streams |= class.p[0] == '1' && n != 0;
+	totals->upgrades += class.p[0] == '1' ? n : 0;
 }
 
 static void

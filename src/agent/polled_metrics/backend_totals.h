@@ -9,6 +9,7 @@ struct backend_totals {
 	double successes, failures; /* Responses by their status. */
 	double
 	    abandoned; /* Requests that their clients never finished, if the proxy counts them. */
+	double upgrades; /* The successes with a status of 1xx, as for a WebSocket. */
 	bool has_responses; /* The proxy has a series of HTTP responses for it. */
 	double in_flight, queued, pending;
 	bool has_queue;

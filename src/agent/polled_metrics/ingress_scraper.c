@@ -50,6 +50,7 @@ struct ingress_scraper {
 		struct arena *arena; /* NULL between rounds. */
 		int64_t started_ns;
 		struct pod_scrapes pods;
+		struct map uids; /* Of those pods. */
 		size_t n_started, n_running;
 		struct proxy_result results[INGRESS_PROXIES_MAX];
 	} round;
@@ -248,9 +249,9 @@ on_reply(void *owner, const struct http_reply *reply)
 		    arena_printf(arena, "the response exceeds %d MiB", REPLY_BYTES_MAX >> 20));
 	else if (reply->e != OK)
 		pod_fail(pod,
-		    arena_printf(arena,
-			"port %u gives no response within %d ms; check it and the network policies",
-			port, ROUND_MS));
+		    arena_printf(arena, "port %u %s; check it and the network policies", port,
+			reply->e == ERR_TIMEOUT ? "does not answer within a second" :
+						  "gives no HTTP response"));
 	else if (reply->status != 200)
 		pod_fail(pod,
 		    arena_printf(arena, "port %u returns status %u", port, reply->status));
@@ -261,18 +262,36 @@ on_reply(void *owner, const struct http_reply *reply)
 
 /* Rounds */
 
+/* The administrator must also hear of a proxy that no target is known to use. */
+static void
+report_source(struct ingress_scraper *scraper, size_t proxy)
+{
+	const struct proxy_result *result = &scraper->round.results[proxy];
+	struct buf error = { 0 };
+
+	if (result->cause != NULL)
+		proxy_result_describe(result, &error);
+	input_status_set_source(agent_state_inputs(scraper->metrics->state),
+	    arena_printf(scraper->round.arena, "ingress-proxies[%zu]", proxy),
+	    error.len == 0 ? NULL : buf_cstr(&error));
+	buf_fini(&error);
+}
+
 static void
 round_finish(struct ingress_scraper *scraper)
 {
 	struct map_entry *entry;
 
+	for (size_t i = 0; i < scraper->proxies.n; i++)
+		report_source(scraper, i);
 	for (size_t i = 0; (entry = map_next(&scraper->metrics->targets, &i)) != NULL;) {
 		const struct polled_target *target = entry->data;
 
 		if (target->ingress != NULL)
 			ingress_target_end_round(target->ingress, scraper->round.results,
-			    scraper->proxies.n);
+			    scraper->proxies.n, &scraper->round.uids);
 	}
+	map_fini(&scraper->round.uids);
 	map_fini(&scraper->failing);
 	arena_free(scraper->failing_arena);
 	scraper->failing = scraper->newly_failing;
@@ -348,6 +367,7 @@ round_add_pods(struct ingress_scraper *scraper, size_t proxy, struct pod_scrapes
 		if (pods.items[i]->phase != POD_RUNNING || pods.items[i]->ip[0] == '\0')
 			continue;
 		pod = pod_scrape_new(scraper, proxy, pods.items[i]);
+		map_put(&scraper->round.uids, str_from_c(pod->uid), pod);
 		if (pod->is_ready && !map_has(&scraper->failing, str_from_c(pod->uid)))
 			avec_push(arena, &scraper->round.pods, pod);
 		else
@@ -395,6 +415,7 @@ ingress_scraper_free(struct ingress_scraper *scraper)
 	ingress_scraper_invalidate(scraper);
 	map_fini(&scraper->failing);
 	map_fini(&scraper->newly_failing);
+	map_fini(&scraper->round.uids);
 	arena_free(scraper->failing_arena);
 	arena_free(scraper->round.arena);
 	arena_free(scraper->arena);

@@ -9,16 +9,18 @@
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	FLOW_KEEP_S = 10, /* Without a scrape. By then, its ended calls have been played. */
-	ERROR_DELAY_S = 10, /* Kubernetes notices within this time that a container has ended. */
+	FLOW_KEEP_S = 10, /* After the end of its pod. By then, its calls have been played. */
+	ERROR_ROUNDS = 10, /* Kubernetes notices within this time that a container has ended. */
 	USUAL_ROUNDS = 10, /* The time constant of the usual rate of arrivals. */
 	/* A back end at which so many calls have ended without any response does not serve HTTP. */
 	UNANSWERED_CALLS_MAX = 100,
 };
 
+#define BUSY_RATE 0.1 /* Calls per second. A flow with fewer is not missed. */
+
 struct pod_flow {
 	char *id; /* The pod's UID and the back end's name. */
-	size_t proxy;
+	size_t uid_len, proxy;
 	bool is_current; /* This round has read it. */
 	struct backend_flow flow;
 };
@@ -36,11 +38,12 @@ struct ingress_target {
 
 	/* The result of the latest round. */
 	struct arrival_counts arrivals;
-	bool is_playing, is_partial;
+	bool is_playing;
+	bool is_partial; /* It had a fault, or lacked a flow that has had calls. */
 
 	double usual_rate; /* Of the arrivals in complete rounds; 0 before the first. */
 	unsigned lost_s; /* The seconds for which some ended calls have been missing. */
-	int64_t failing_ns; /* Monotonic. The start of the current fault, or 0. */
+	unsigned n_faults; /* The rounds with a fault less those without, from 0 to ERROR_ROUNDS. */
 	char *error;
 };
 
@@ -49,6 +52,7 @@ struct round_sums {
 	bool has_rates, has_queue;
 	bool has_baseline_only; /* Some flow has no rates yet. */
 	bool has_any_playing, has_any_waiting; /* For the first durations of a flow. */
+	bool has_lost_flow; /* It has had calls, and its pod still runs. */
 	bool has_responses;
 	double unanswered; /* The ended calls of the flows that have never had a response. */
 	bool uses_proxy[INGRESS_PROXIES_MAX];
@@ -122,7 +126,8 @@ ingress_target_add(struct ingress_target *target, size_t backend,
 	flow = map_get(&target->flows, buf_str(&id));
 	if (flow == NULL) {
 		flow = mem_alloc(sizeof(*flow));
-		*flow = (struct pod_flow){ buf_take(&id), reading->proxy };
+		*flow = (struct pod_flow){ buf_take(&id), strlen(reading->pod_uid),
+			reading->proxy };
 		map_put(&target->flows, str_from_c(flow->id), flow);
 	}
 	buf_fini(&id);
@@ -141,10 +146,11 @@ sums_add_flow(struct round_sums *sums, const struct pod_flow *pod_flow)
 	const struct backend_totals *totals = &flow->last;
 
 	/* Without its last value, the return of a pod would look like calls that pile up. */
-	sums->in_flight += totals->in_flight + totals->pending;
+	if (clock_mono_ns() - flow->last_ns <= FLOW_KEEP_S * NS_PER_S)
+		sums->in_flight += backend_flow_unanswered(flow);
+	sums->uses_proxy[pod_flow->proxy] = true;
 	if (!pod_flow->is_current)
 		return;
-	sums->uses_proxy[pod_flow->proxy] = true;
 	sums->arrival_rate += flow->arrival_rate;
 	sums->failure_rate += flow->failure_rate;
 	sums->queued += totals->queued;
@@ -157,9 +163,12 @@ sums_add_flow(struct round_sums *sums, const struct pod_flow *pod_flow)
 	sums->unanswered += totals->has_responses ? 0 : totals->begun - totals->in_flight;
 }
 
-/* Sums the flows of the round, and removes those that have ended. */
+/* Sums the flows of the round, and removes those that have ended.
+ *
+ * A pod that is not ready, or no longer lists the back end, may still forward calls. The
+ * controllers find out whether the other pods have taken them over (window/call_gaps.c). */
 static struct round_sums
-flows_collect(struct ingress_target *target)
+flows_collect(struct ingress_target *target, const struct map *pods)
 {
 	struct round_sums sums = { 0 };
 	int64_t now_ns = clock_mono_ns();
@@ -167,29 +176,40 @@ flows_collect(struct ingress_target *target)
 
 	for (size_t i = 0; (entry = map_next(&target->flows, &i)) != NULL;) {
 		struct pod_flow *flow = entry->data;
+		int64_t age_s = (now_ns - flow->flow.last_ns) / NS_PER_S;
+		bool has_pod = map_has(pods, str_from(flow->id, flow->uid_len));
+		bool had_calls = flow->flow.answered.recent_rate >= BUSY_RATE;
 
-		if (now_ns - flow->flow.last_ns > FLOW_KEEP_S * NS_PER_S) {
+		if (age_s >= (has_pod ? WINDOW_EXPECTED_S : FLOW_KEEP_S)) {
 			flow_remove(target, flow);
 			continue;
 		}
+		sums.has_lost_flow |= !flow->is_current && has_pod && had_calls;
 		sums_add_flow(&sums, flow);
 		flow->is_current = false;
 	}
 	return sums;
 }
 
-/* Returns a proxy with a pod that may have forwarded uncounted calls of the target, or NULL. */
+/* Returns a proxy with a pod that may have forwarded uncounted calls of the target, or NULL. While a
+ * back end is absent, any proxy may have it. */
 static const struct proxy_result *
-find_failed_proxy(const struct round_sums *sums, const struct proxy_result *results, size_t n)
+find_failed_proxy(const struct round_sums *sums, bool is_absent, const struct proxy_result *results,
+    size_t n)
 {
-	for (size_t i = 0; i < n; i++)
-		if (results[i].cause != NULL && (sums->uses_proxy[i] || results[i].n_scraped == 0))
+	const struct proxy_result *other = NULL;
+
+	for (size_t i = 0; i < n; i++) {
+		if (results[i].cause != NULL && sums->uses_proxy[i])
 			return &results[i];
-	return NULL;
+		if (results[i].cause != NULL && is_absent && other == NULL)
+			other = &results[i];
+	}
+	return other;
 }
 
-static void
-describe_failure(const struct proxy_result *result, struct buf *out)
+void
+proxy_result_describe(const struct proxy_result *result, struct buf *out)
 {
 	if (result->n_failed != 0)
 		buf_printf(out, "%u of %u pods of ", result->n_failed,
@@ -231,24 +251,23 @@ take_absent_backend(struct ingress_target *target)
 	return absent;
 }
 
-/* `fault` is empty if the round had none. */
+/* `fault` is empty if the round had none. A pod that fails most of the time also gets an error. */
 static void
 error_update(struct ingress_target *target, struct buf *fault)
 {
-	int64_t now_ns = clock_mono_ns();
-	const char *text = "";
+	char *error;
 
-	if (fault->len == 0)
-		target->failing_ns = 0;
-	else if (target->failing_ns == 0)
-		target->failing_ns = now_ns;
-	else if (now_ns - target->failing_ns >= ERROR_DELAY_S * NS_PER_S)
-		text = buf_cstr(fault);
-	if (strncmp(text, target->error == NULL ? "" : target->error, SAMPLE_ERROR_MAX) == 0)
+	if (fault->len != 0)
+		target->n_faults = MIN(target->n_faults + 1, (unsigned)ERROR_ROUNDS);
+	else if (target->n_faults != 0)
+		target->n_faults--;
+	if (target->n_faults != 0 && target->n_faults != ERROR_ROUNDS)
 		return;
+	error = target->n_faults == 0 ? NULL : sample_error_new(buf_cstr(fault));
+	if (strcmp(error == NULL ? "" : error, target->error == NULL ? "" : target->error) != 0)
+		polled_target_mark_unsent(target->owner);
 	mem_free(target->error);
-	target->error = text[0] == '\0' ? NULL : sample_error_new(text);
-	polled_target_mark_unsent(target->owner);
+	target->error = error;
 }
 
 static uint64_t
@@ -258,12 +277,12 @@ whole_count(double n)
 }
 
 static void
-arrivals_update(struct ingress_target *target, const struct round_sums *sums)
+arrivals_update(struct ingress_target *target, const struct round_sums *sums, bool has_fault)
 {
 	double rate = sums->arrival_rate;
 
 	/* A dip would make the controllers take the next rise for the backlog of a stall. */
-	if (target->is_partial || sums->has_baseline_only)
+	if (has_fault || sums->has_baseline_only)
 		rate = MAX(rate, target->usual_rate);
 	else if (target->usual_rate == 0)
 		target->usual_rate = rate;
@@ -286,25 +305,25 @@ arrivals_update(struct ingress_target *target, const struct round_sums *sums)
 
 void
 ingress_target_end_round(struct ingress_target *target, const struct proxy_result *results,
-    size_t n)
+    size_t n, const struct map *pods)
 {
-	struct round_sums sums = flows_collect(target);
-	const struct proxy_result *failed = find_failed_proxy(&sums, results, n);
+	struct round_sums sums = flows_collect(target, pods);
 	const char *absent = take_absent_backend(target);
+	const struct proxy_result *failed = find_failed_proxy(&sums, absent != NULL, results, n);
 	struct buf fault = { 0 };
 
 	if (failed != NULL)
-		describe_failure(failed, &fault);
+		proxy_result_describe(failed, &fault);
 	else if (absent != NULL)
 		describe_absence(absent, results, n, &fault);
 	else if (!sums.has_responses && sums.unanswered >= UNANSWERED_CALLS_MAX)
 		buf_add_c(&fault,
 		    "the ingress proxy counts no HTTP responses, as when it passes TCP or TLS on");
 	error_update(target, &fault);
-	target->is_partial = fault.len != 0;
+	target->is_partial = fault.len != 0 || sums.has_lost_flow;
 	target->is_playing = sums.has_any_playing;
+	arrivals_update(target, &sums, fault.len != 0);
 	buf_fini(&fault);
-	arrivals_update(target, &sums);
 	/* The calls of a pod that has returned are missing until their first durations come. */
 	if (!target->is_partial && !sums.has_any_waiting)
 		target->lost_s = 0;

@@ -20,6 +20,9 @@ struct proxy_result {
 	const char *cause; /* Of a failure, or of the lack of a list of pods; otherwise NULL. */
 };
 
+/* Appends the failure of a result that has a `cause`. */
+void proxy_result_describe(const struct proxy_result *result, struct buf *out);
+
 /* One back end at one pod. */
 struct backend_reading {
 	size_t proxy; /* The index of the pod's entry in ingress-proxies. */
@@ -41,9 +44,10 @@ const char *ingress_target_backend(const struct ingress_target *target, size_t i
 void ingress_target_add(struct ingress_target *target, size_t backend,
     const struct backend_reading *reading);
 
-/* Ends a round with the results of the `n` proxies, and reports the arrivals. */
+/* Ends a round with the results of the `n` proxies, and reports the arrivals. The keys of `pods` are
+ * the UIDs of their running pods. */
 void ingress_target_end_round(struct ingress_target *target, const struct proxy_result *results,
-    size_t n);
+    size_t n, const struct map *pods);
 
 /* Reports one second of ended calls. Call it at the start of each second. */
 void ingress_target_count_calls(struct ingress_target *target);

@@ -21,6 +21,7 @@ KINDS = {
     "replaced": "contour",
     "unreachable": "envoy",
     "gateway": "envoy-gateway",
+    "unused": "haproxy",
 }
 AT_ONCE = {"settings": {"scale_down": {"stabilization": 0}}}
 
@@ -62,7 +63,7 @@ def site(plane):
         services = create_services(plane, proxies)
         for proxy in proxies.values():
             stack.callback(proxy.close)
-            for _ in range(1 if proxy.name == "gateway" else 2):
+            for _ in range(1 if proxy.name in ("gateway", "unused") else 2):
                 proxy.add_pod()
         fleet = stack.enter_context(running_fleet(1, *FAST_ELECTION, "--scaling-interval", "5s"))
         config = {
@@ -150,6 +151,19 @@ def test_each_call_counts_once_whether_it_passes_the_ingress_or_not(site, name):
 
 def test_rules_of_a_route_are_counted_apart(site):
     assert 2.5 < request_rate(site, "rule0") < 5.5 and 6 < request_rate(site, "rule1") < 10
+
+
+def test_failed_proxy_that_no_target_uses_is_reported_and_blocks_nothing(site):
+    def status():
+        return site.fleet.regent("status").out
+
+    (pod,) = site.proxies["unused"].pods
+    pod.kill()
+    wait_until(lambda: "ingress-proxies[5]" in status(), 90, status)
+    for _ in range(3):  # A target's error takes 10 s.
+        site.fleet.wait_ticks("scale", 1)
+    assert "cannot be scraped" not in explain(site, "rule0")
+    pod.start()
 
 
 def test_target_cannot_read_a_back_end_of_another_namespace(site):

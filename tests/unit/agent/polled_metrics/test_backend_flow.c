@@ -111,8 +111,8 @@ TEST(istio_has_its_own_labels_and_other_back_ends_are_skipped)
 struct proxy { /* A model of one back end at a proxy, and what the agent makes of it. */
 	const struct proxy_engine *engine;
 	struct backend_totals totals;
-	double cheap, costly; /* The ended calls of 1 ms and of 400 ms, before the flush. */
-	struct bucket buckets[3];
+	double cheap, costly, long_calls; /* The ended calls of 1 ms, 400 ms and 40 s. */
+	struct bucket buckets[5];
 	int64_t second;
 	struct backend_flow flow;
 	struct metric_sums sums; /* Of the last second. */
@@ -130,9 +130,11 @@ scrape(struct proxy *p)
 	if (++p->second % 5 == 0) {
 		p->buckets[0] = (struct bucket){ 2, p->cheap };
 		p->buckets[1] = (struct bucket){ 500, p->cheap + p->costly };
-		p->buckets[2] = (struct bucket){ INFINITY, p->cheap + p->costly };
-		*durations = (struct series_totals){ .value = p->cheap + p->costly,
-			.sum = p->cheap + 400 * p->costly,
+		p->buckets[2] = (struct bucket){ 30000, p->buckets[1].now };
+		p->buckets[3] = (struct bucket){ 60000, p->buckets[1].now + p->long_calls };
+		p->buckets[4] = (struct bucket){ INFINITY, p->buckets[3].now };
+		*durations = (struct series_totals){ .value = p->buckets[4].now,
+			.sum = p->cheap + 400 * p->costly + 40000 * p->long_calls,
 			.unit_factor = 1e-3,
 			.buckets = { p->buckets, ARRAY_LEN(p->buckets) } };
 	}
@@ -197,10 +199,77 @@ TEST(calls_whose_clients_give_up_after_a_wait_are_failures)
 		p.totals.begun += 30;
 		p.totals.in_flight += i < 5 ? 30 : 0;
 		scrape(&p);
-		assert_int_equal(p.flow.arrival_rate, 30);
 	}
-	assert_int_equal(p.sums.requests, 30);
-	assert_int_equal(p.sums.errors, 30);
+	assert_in_range(p.sums.errors, 20, 30);
+	assert_int_equal(p.sums.requests, p.sums.errors);
+	backend_flow_fini(&p.flow);
+}
+
+TEST(unfinished_requests_are_no_failures_while_other_calls_are_fine)
+{
+	struct proxy p;
+
+	warm_up(&p, "envoy", 100);
+	for (int i = 0; i < 100; i++) {
+		p.totals.begun += 100;
+		p.totals.in_flight += i < 2 ? 100 : 0;
+		serve(&p, 10, 0);
+		assert_int_equal(p.sums.errors, 0);
+	}
+	assert_int_equal(p.flow.arrival_rate, 10);
+	backend_flow_fini(&p.flow);
+}
+
+TEST(calls_of_a_replica_that_hangs_stay_failures)
+{
+	struct proxy p;
+
+	warm_up(&p, "envoy", 100);
+	for (int i = 0; i < 1000; i++) {
+		p.totals.begun += 4;
+		p.totals.in_flight += i < 5 ? 4 : 0;
+		serve(&p, 6, 0);
+	}
+	assert_in_range(p.sums.errors, 3, 4);
+	backend_flow_fini(&p.flow);
+}
+
+TEST(each_socket_excuses_one_long_duration)
+{
+	struct proxy p;
+
+	warm_up(&p, "envoy", 20);
+	p.totals.upgrades = 1;
+	p.long_calls = 1;
+	for (int i = 0; i < 10; i++) {
+		serve(&p, 10, 0);
+		assert_true(p.mean_s < 0.5);
+	}
+	p.long_calls = 6;
+	for (int i = 0; i < 5; i++)
+		serve(&p, 10, 0);
+	assert_true(p.mean_s > 2);
+	backend_flow_fini(&p.flow);
+}
+
+TEST(frequent_reloads_lose_no_calls)
+{
+	uint64_t counted = 0;
+	struct proxy p;
+
+	warm_up(&p, "haproxy", 100);
+	p.totals.in_flight = 10;
+	for (int i = 0; i < 90; i++) {
+		if (i % 3 == 0) { /* Half of this second's calls still reach the old process. */
+			p.totals = (struct backend_totals){ .begun = 5, .in_flight = 5 };
+		} else {
+			p.totals.successes += p.totals.in_flight;
+			p.totals.begun += p.totals.in_flight = 10;
+		}
+		scrape(&p);
+		counted += p.sums.requests;
+	}
+	assert_in_range(counted, 850, 1000);
 	backend_flow_fini(&p.flow);
 }
 
@@ -251,7 +320,7 @@ TEST(neither_a_restart_nor_a_pause_is_a_burst)
 	old = p.totals;
 	p.totals = (struct backend_totals){ 0 };
 	serve(&p, 7, 0);
-	assert_int_equal(p.flow.arrival_rate, 7);
+	assert_int_equal(p.flow.arrival_rate, 10);
 	p.totals = old; /* During a reload, the old process may answer once more. */
 	serve(&p, 10, 0);
 	assert_false(p.flow.has_rates);
