@@ -16,9 +16,7 @@ the finished trials. These files in the output directory are kept up to date:
     logs/                    the logs of Kubernetes and of the chart's pods
 """
 import asyncio
-import glob
 import json
-import shutil
 
 from cpu_surge.chart import Chart
 from cpu_surge.scenarios import TWINS
@@ -92,8 +90,7 @@ class Testbed(Runner):
             SURGE_REASON in each["reason"] and each["desired"] > each["before"]
             for each in map(json.loads, text.splitlines())
         )
-        for log in glob.glob(f"{self.chart.node_folder}/log/pods/regent_*/*/*.log"):
-            shutil.copyfile(log, f"{self.output}/logs/{log.split('/')[-3].split('_')[1]}.log")
+        self.chart.cluster.save_pod_logs("regent")
 
     async def run(self):
         async with await asyncio.get_running_loop().create_server(Download, GATEWAY, DOWNLOAD_PORT):

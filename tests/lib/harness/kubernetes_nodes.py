@@ -9,20 +9,23 @@ own namespaces, containerd, kubelet and kube-proxy. The images come from a start
 
 Nothing enforces NetworkPolicies, and a volume moves between nodes without the delay of a detach.
 """
+import glob
 import json
 import os
 import shutil
+import tempfile
 
 from harness import namespaces, peers
 from harness.control_plane import ControlPlane, find_program
-from harness.docker_engine import CNI_FOLDER, CONTAINERD_CONFIG, IMAGE
-from harness.fleet import wait_until, write
+from harness.docker_engine import CNI_FOLDER, CONTAINERD_CONFIG, IMAGE, DockerEngine
+from harness.fleet import program, wait_until, write
 from harness.kubelet import KERNEL_SETTINGS, KUBELET_CONFIG, POD_NETWORK, PODS_CPU_WEIGHT
 from harness.namespaces import run
 
 GATEWAY = "10.99.0.1"  # The bridge, at which nodes and pods reach the API server and DNS.
 # A test can use a ReplicationController as a workload without pods.
 CONTROLLERS = "*,-replicationcontroller"
+PROGRAMS = "regent", "regentd", "regent-agent"
 
 BOOT_SCRIPT = """set -e
 cd {folder}
@@ -55,7 +58,7 @@ COREFILE = """cluster.local {
     kubernetes {
         kubeconfig %(kubeconfig)s
     }
-    cache 30
+    %(cache)s
 }
 . {
     bind %(address)s
@@ -68,6 +71,20 @@ COREFILE = """cluster.local {
 
 def ip(command):
     run("ip", *command.split())
+
+
+def import_regent_image(name):
+    """Creates an image that stands for that of deploy/Dockerfile, from the programs in $builddir."""
+    with tempfile.TemporaryDirectory() as folder:
+        for each in PROGRAMS:
+            run("strip", "-o", f"{folder}/{each}", program(each))
+        DockerEngine.import_image(name, ["sh", *(f"{folder}/{each}" for each in PROGRAMS)])
+
+
+def import_envoy_image(name):
+    with tempfile.TemporaryDirectory() as folder:
+        os.symlink(peers.peer("envoy"), f"{folder}/envoy")
+        DockerEngine.import_image(name, [f"{folder}/envoy"])
 
 
 def is_ready(manifest):
@@ -145,9 +162,11 @@ class MultiNodeCluster(ControlPlane):
         "--kubelet-preferred-address-types=InternalIP",
     ]
 
-    def __init__(self, folder, log_folder, images, node_count=3):
+    def __init__(self, folder, log_folder, images, node_count=3, caches_dns=True):
+        """Without `caches_dns`, CoreDNS lists a new pod at once, as it does under kubeadm."""
         super().__init__(folder, log_folder)
         self.images, self.node_count, self.nodes = images, node_count, {}
+        self.caches_dns = caches_dns
 
     def start(self):
         ip("link add lan address 02:00:00:00:01:00 up type bridge")
@@ -161,9 +180,13 @@ class MultiNodeCluster(ControlPlane):
             f"--flex-volume-plugin-dir={self.file('volume-plugins')}",
             controllers=CONTROLLERS,
         )
-        corefile = COREFILE % {"address": GATEWAY, "kubeconfig": self.env["KUBECONFIG"]}
-        program = f"{peers.peer('coredns')}/bin/coredns"
-        self.spawn("coredns", program, "-conf", write(self.folder, "Corefile", corefile))
+        corefile = COREFILE % {
+            "address": GATEWAY,
+            "kubeconfig": self.env["KUBECONFIG"],
+            "cache": "cache 30" if self.caches_dns else "",
+        }
+        coredns = f"{peers.peer('coredns')}/bin/coredns"
+        self.spawn("coredns", coredns, "-conf", write(self.folder, "Corefile", corefile))
         for name, node in self.nodes.items():
             wait_until(node.takes_pods, 240, lambda: self.processes[name].log_text()[-3000:])
         return self
@@ -192,3 +215,16 @@ class MultiNodeCluster(ControlPlane):
             "nodeAffinity": {"required": {"nodeSelectorTerms": [any_node]}},
         }
         self.call("POST", "/api/v1/persistentvolumes", {"metadata": {"name": name}, "spec": spec})
+
+    def link_admin_socket(self):
+        """Returns a path to the admin socket of the chart's first controller."""
+        pod = self.get("/api/v1/namespaces/regent/pods/regent-controller-1")
+        folder = f"{self.nodes[pod['spec']['nodeName']].folder}/lib/kubelet/pods"
+        volumes = f"{folder}/{pod['metadata']['uid']}/volumes/kubernetes.io~empty-dir"
+        os.symlink(f"{volumes}/run/admin.sock", link := "/run/admin.sock")
+        return link  # The real path is too long for a socket.
+
+    def save_pod_logs(self, namespace):
+        """Copies the logs of the namespace's current pods to the log folder."""
+        for log in glob.glob(f"{self.folder}/node-*/log/pods/{namespace}_*/*/*.log"):
+            shutil.copyfile(log, f"{self.log_folder}/{log.split('/')[-3].split('_')[1]}.log")

@@ -9,13 +9,12 @@ from compose import APP_PORT, APPS, PROJECT
 from cpu_surge.scenarios import REQUEST_MILLICORES
 from harness import namespaces
 from harness.docker_engine import IMAGE, DockerEngine
-from harness.fleet import SOURCE, program
-from harness.kubernetes_nodes import MultiNodeCluster, is_ready
+from harness.fleet import SOURCE
+from harness.kubernetes_nodes import MultiNodeCluster, import_regent_image, is_ready
 
 # Starts of pods must not take the CPU from those that run. With a higher weight, the pods would get
 # nearly all of the benchmark's own weight, and other work on the machine could starve the kubelet.
 PODS_CPU_WEIGHT = 24
-PROGRAMS = "regent", "regentd", "regent-agent"
 # One controller and one scaling agent with small requests leave the node to the trials.
 CHART_PODS = "controller", "agent", "nodeAgents"
 VALUES = [
@@ -83,11 +82,8 @@ class Chart:
     KIND = "deployment"
 
     def __init__(self, logs):
-        engine, folder = DockerEngine(logs).start("--iptables=false"), tempfile.mkdtemp()
-        for name in PROGRAMS:
-            namespaces.run("strip", "-o", f"{folder}/{name}", program(name))
-        image = "localhost/regent:this"
-        engine.import_image(image, ["sh", *(f"{folder}/{name}" for name in PROGRAMS)])
+        DockerEngine(logs).start("--iptables=false")
+        import_regent_image(image := "localhost/regent:this")
         self.cluster = cluster = MultiNodeCluster(tempfile.mkdtemp(), logs, [image], 1).start()
         next(namespaces.CGROUPS.glob("*/node-1/cpu.shares")).write_text(str(1024 * PODS_CPU_WEIGHT))
         cluster.start_metrics_server()
@@ -95,11 +91,7 @@ class Chart:
         cluster.namespace(PROJECT)
         install = f"install regent {SOURCE}/deploy/helm/regent -n regent --create-namespace --wait"
         cluster.helm(*install.split(), "--set", ",".join(VALUES))
-        self.node_folder = cluster.nodes["node-1"].folder
-        pod = cluster.get("/api/v1/namespaces/regent/pods/regent-controller-1")["metadata"]["uid"]
-        volumes = f"{self.node_folder}/lib/kubelet/pods/{pod}/volumes/kubernetes.io~empty-dir"
-        self.admin_socket = "/run/admin.sock"  # The real path is too long for a socket.
-        os.symlink(f"{volumes}/run/admin.sock", self.admin_socket)
+        self.admin_socket = cluster.link_admin_socket()
         self.pods_max = os.cpu_count() * 1000 // REQUEST_MILLICORES - len(CHART_PODS)
         self.trials, self.pods = {}, collections.defaultdict(dict)
         self.follow(DEPLOYMENTS, self.on_deployment)
