@@ -13,6 +13,7 @@ EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/debian/regent-agent.postinst deploy/debian/regentd.postinst \
 	deploy/debian/version-bounds
 EXTRA_DIST += deploy/argocd deploy/helm deploy/istio # tested by tests/integration/kubernetes
+EXTRA_DIST += deploy/sample-shop # tested by tests/integration/kubernetes/get_started.py
 EXTRA_DIST += deploy/compose # tested by tests/integration/peers/test_compose_example.py
 dist_check_SCRIPTS += deploy/check-units
 TESTS += deploy/check-units

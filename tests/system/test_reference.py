@@ -326,6 +326,14 @@ def test_metrics_and_settings_named_in_the_manual_exist():
         assert set(named) <= known, topic
 
 
+def test_no_documented_command_copies_the_key_of_the_charts_ca():
+    """Only the public certificate may be read, which has a Secret of its own."""
+    deployment_guides = glob.glob(f"{SOURCE}/deploy/**/*.md", recursive=True)
+    for path in *MARKDOWN_FILES, *deployment_guides:
+        commands = read(path).replace("\\\n", " ")
+        assert not re.search(r"\bget\b.* secrets?\b.*[ /]regent-ca(?!-)", commands), path
+
+
 def test_every_documented_command_line_parses():
     """Appending --help makes regent parse a command line without running it."""
     for path in MARKDOWN_FILES:
