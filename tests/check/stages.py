@@ -288,8 +288,8 @@ def soak(_tier):
 
 
 def nodes(_tier):
-    """Drain, kill and upgrade a Kubernetes cluster of three real nodes under load."""
-    driver = f"timeout 3600 {TOP}/tests/lib/py"  # Four times what it takes on two cores.
+    """Follow the Kubernetes guide on three real nodes, and drain, kill and upgrade them."""
+    driver = f"timeout 3600 {TOP}/tests/lib/py"  # Three times what it takes on two cores.
     tests = automake_tests("gcc", ["tests/integration/kubernetes/test_three_nodes.py"], 1, driver)
     yield from run_once("nodes", tests)
 

@@ -30,5 +30,6 @@ EXTRA_DIST += $(kubernetes_tests) \
 
 # Only the stage `nodes` of contrib/check runs this test.
 EXTRA_DIST += tests/integration/kubernetes/test_three_nodes.py \
+	tests/integration/kubernetes/get_started.py \
 	tests/integration/kubernetes/three_nodes.py \
 	tests/integration/kubernetes/three_nodes_shop.yaml

@@ -72,7 +72,7 @@ class GuideReader(contextlib.ExitStack):
         with open(self.folder / name, mode, encoding="utf-8") as file:
             file.write(self.adapt(block))
 
-    def run(self, block):
+    def run(self, block, timeout_s=120):
         """Runs shell code, all of which must succeed, and returns its standard output."""
         with tempfile.TemporaryFile("w+", errors="replace") as output:
             shell = subprocess.Popen(
@@ -85,7 +85,7 @@ class GuideReader(contextlib.ExitStack):
                 start_new_session=True,
             )
             try:
-                status = shell.wait(120 * SLOW)
+                status = shell.wait(timeout_s * SLOW)
             finally:
                 if is_running(shell.pid):
                     self.callback(end_group, shell.pid)
