@@ -1,5 +1,5 @@
-# Benchmark groups `surge` and `cpu-surge`: a sudden load on real containers and pods, behind HAProxy
-# or with only a goal for CPU.
+# Benchmark groups `surge`, `ingress-surge` and `cpu-surge`: a sudden load on real containers and
+# pods, behind HAProxy, behind a cluster's Envoy pods, or with only a goal for CPU.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
@@ -26,6 +26,14 @@ group_surge() {
 	# shellcheck disable=SC2086 # SURGE_FLAGS is a list of words.
 	surge_rows surge surge ${SURGE_FLAGS:-}
 	[ -n "${SURGE_FLAGS:-}" ] || surge_rows surge surge-steady --parts steady removals --rounds 1
+}
+
+group_ingress_surge() {
+	prepare regent regentd regent-agent
+	install uwsgi-core uwsgi-plugin-python3
+	"$top/contrib/peers" docker docker_engine kubernetes kubelet coredns envoy >&2 ||
+		fail "cannot install the peers"
+	surge_rows ingress-surge ingress-surge
 }
 
 # Only the steps run in every round.

@@ -143,13 +143,17 @@ class Kubelet:
     DEPLOYMENTS = f"/apis/apps/v1/namespaces/{PROJECT}/deployments"
 
     def __init__(self, engine):
-        self.cluster = cluster = KubeletCluster(tempfile.mkdtemp(), engine.log_folder)
-        cluster.start(controllers=self.CONTROLLERS).start_dns()
+        self.cluster = cluster = self.start_cluster(engine)
         cluster.namespace(PROJECT)
         fake_node.serve_metrics(cluster.folder, cluster.metrics_server.port)
         cluster.register_metrics_apis({"custom.metrics.k8s.io": "v1beta2"})
         self.sizes = {}  # The requested replicas of each Deployment.
         threading.Thread(target=self.watch_sizes, daemon=True).start()
+
+    def start_cluster(self, engine):
+        cluster = KubeletCluster(tempfile.mkdtemp(), engine.log_folder)
+        cluster.start(controllers=self.CONTROLLERS).start_dns()
+        return cluster
 
     def watch_sizes(self):
         while True:
@@ -189,7 +193,11 @@ class Kubelet:
                 "apiVersion": "v1",
                 "kind": "Service",
                 "metadata": {"namespace": PROJECT, "name": name},
-                "spec": {"clusterIP": "None", "selector": {"app": name}},
+                "spec": {
+                    "clusterIP": "None",
+                    "selector": {"app": name},
+                    "ports": [{"port": APP_PORT}],
+                },
             }
         )
         template = {"metadata": {"labels": {"app": name}}, "spec": spec}

@@ -12,6 +12,7 @@ from workload import between
 SLO_WINDOW_S = 10
 AFTERWARD_S = 30  # No call may fail once an overload has been over for this time.
 RULE_REASON = "calls/s arrive"
+STEP_PARTS = "step5", "step30", "kubelet", "ingress", "replaced_proxy"
 
 # The highest acceptable values. Each other row is only information.
 STEP_BOUNDS = {
@@ -87,7 +88,7 @@ def figures(trial):
     changes = [(a, b) for a, b in itertools.pairwise(trial.orders) if begin <= b.time < end]
     scale_outs = [new for old, new in changes if new.replicas > old.replicas]
     peak = max([first, *(order.replicas for order in scale_outs)])
-    is_step = twin.part in ("step5", "step30", "kubelet")
+    is_step = twin.part in STEP_PARTS
     calls = trial.summary(begin, over if is_step else end)
     yield "calls", calls.ok + calls.failed, "calls"
     yield "failed", calls.failed, "calls"

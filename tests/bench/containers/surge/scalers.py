@@ -32,6 +32,10 @@ async def regent(trial):
         subjects.append(("circuit", trial.circuit_key))
     file = write(trial.folder, "manifest.json", json.dumps(manifest, indent=2))
     await trial.testbed.regent("apply", "-f", file)
+    await save_explanations(trial, subjects)
+
+
+async def save_explanations(trial, subjects):
     await sleep_until(trial.begin - EXPLAIN_S / 2)
     while True:
         for kind, key in subjects:

@@ -114,6 +114,9 @@ class Trial(Workload):
         await (fault(self) if fault else asyncio.sleep(self.twin.event_s))
         self.end = time.time() + self.twin.after_s
 
+    async def autoscale(self):
+        await SCALERS[self.twin.scaler](self)
+
     async def play(self):
         twin = self.twin
         if twin.fault in ("outage", "saturation"):
@@ -122,7 +125,7 @@ class Trial(Workload):
         await asyncio.to_thread(self.start)
         await sleep_until(self.begin - self.warm_up_s)
         async with asyncio.TaskGroup() as tasks:
-            scaler = tasks.create_task(SCALERS[twin.scaler](self))
+            scaler = tasks.create_task(self.autoscale())
             tasks.create_task(self.play_event())
             await self.send_load()
             scaler.cancel()
