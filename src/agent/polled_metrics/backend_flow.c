@@ -39,8 +39,8 @@ backend_flow_unanswered(const struct backend_flow *flow)
 /* Canceled calls
  *
  * In an overload, all calls are canceled, because the clients give up before Envoy's timeout of
- * 15 s. They must then count as failures, or the target would look idle. But a stranger can also
- * send requests and hang up, which is no load. The answered calls tell the two apart. */
+ * 15 s. They must then count as failures, or the target would look idle. But an anonymous client
+ * can also send requests and hang up, which is no load. Only an overload harms the other calls. */
 
 static bool
 are_answers_slow(const struct backend_flow *flow)

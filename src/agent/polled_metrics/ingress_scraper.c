@@ -262,7 +262,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 /* Rounds */
 
-/* The administrator must also hear of a proxy that no target is known to use. */
+/* Reports a failing proxy as a source of the agent, even if no target is known to use it. */
 static void
 report_source(struct ingress_scraper *scraper, size_t proxy)
 {

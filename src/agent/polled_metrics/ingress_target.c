@@ -191,8 +191,8 @@ flows_collect(struct ingress_target *target, const struct map *pods)
 	return sums;
 }
 
-/* Returns a proxy with a pod that may have forwarded uncounted calls of the target, or NULL. While a
- * back end is absent, any proxy may have it. */
+/* Returns a proxy with a pod that may have forwarded uncounted calls of the target, or NULL. While
+ * a back end is absent, any proxy may have it. */
 static const struct proxy_result *
 find_failed_proxy(const struct round_sums *sums, bool is_absent, const struct proxy_result *results,
     size_t n)

@@ -44,8 +44,8 @@ const char *ingress_target_backend(const struct ingress_target *target, size_t i
 void ingress_target_add(struct ingress_target *target, size_t backend,
     const struct backend_reading *reading);
 
-/* Ends a round with the results of the `n` proxies, and reports the arrivals. The keys of `pods` are
- * the UIDs of their running pods. */
+/* Ends a round with the results of the `n` proxies, and reports the arrivals. The keys of `pods`
+ * are the UIDs of their running pods. */
 void ingress_target_end_round(struct ingress_target *target, const struct proxy_result *results,
     size_t n, const struct map *pods);
 

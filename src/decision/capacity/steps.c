@@ -82,9 +82,9 @@ scale_in_floor(const struct capacity *c, const struct observation *o,
 	return least;
 }
 
-/* Returns true if calls have waited inside the replicas, and a proxy without a queue shows that they
- * no longer do. Their durations stay in the metrics for a while. The stated limit may be too high,
- * so the calls in flight must also have halved. */
+/* Returns true if calls have waited inside the replicas, and a proxy without a queue shows that
+ * they no longer do. Their durations stay in the metrics for a while. The stated limit may be too
+ * high, so the calls in flight must also have halved. */
 static bool
 has_backlog_drained(const struct capacity *c, const struct forecast_sample *s)
 {

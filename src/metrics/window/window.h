@@ -468,8 +468,8 @@ struct window_arrivals {
 	bool has_queue; /* A proxy reports the length of its queue. */
 	uint64_t queued; /* Its lowest value in the last three seconds. */
 	bool has_queued; /* It was above 0 within about 90 s, so the proxy has a limit. */
-	/* The most calls that a proxy had in flight in those three seconds, and in the last 30. Both
-	 * are 0 if it does not report them. */
+	/* The most calls that a proxy had in flight in those three seconds, and in the last 30.
+	 * Both are 0 if it does not report them. */
 	uint64_t active, peak_active;
 	double least_demand; /* While calls wait there, the rate that retries cannot explain. */
 	/* The mean time of a successful call of the last ten seconds, without its time in a proxy's
