@@ -74,15 +74,19 @@ static struct canceled_calls
 find_canceled(struct backend_flow *flow, const struct backend_totals *now, double arrived,
     double responses, double elapsed_s)
 {
-	double ended = arrived - (held_calls(now) - held_calls(&flow->last));
-	/* A stream or a download has its response when it begins, and ends later. */
-	double unanswered = ended - responses - flow->open_streams;
-	double canceled = MAX(unanswered, 0);
+	double growth = held_calls(now) - held_calls(&flow->last);
+	double unanswered = arrived - growth - responses;
+	/* A stream or a download has its response when it begins, and leaves the calls in flight
+	 * when it ends. */
+	double begun_streams = MAX(-unanswered, 0);
+	double ended_streams = MIN(MAX(MIN(unanswered, -growth), 0), flow->open_streams);
+	double canceled = MAX(unanswered, 0) - ended_streams;
 	/* A call that the previous scrape did not find in flight has waited for under a second. */
 	double after_wait = MIN(canceled, backend_flow_unanswered(flow));
 	double failed = MIN(after_wait, round(credible_failure_rate(flow) * elapsed_s));
 
-	flow->open_streams = MIN(canceled - unanswered, held_calls(now));
+	flow->open_streams = MIN(flow->open_streams + begun_streams - ended_streams,
+	    held_calls(now));
 	return (struct canceled_calls){ failed, canceled - failed };
 }
 

@@ -311,6 +311,24 @@ TEST(end_of_streams_is_no_failure)
 	backend_flow_fini(&p.flow);
 }
 
+TEST(hang_ups_do_not_turn_open_streams_into_waiting_calls)
+{
+	struct proxy p;
+
+	warm_up(&p, "envoy", 20);
+	p.totals.begun += 60;
+	p.totals.successes += 60;
+	p.totals.in_flight += 60;
+	serve(&p, 10, 0);
+	for (int i = 0; i < 10; i++) {
+		p.totals.begun += 40;
+		serve(&p, 10, 0);
+		assert_int_equal(p.flow.arrival_rate, 10);
+		assert_int_equal(backend_flow_unanswered(&p.flow), 4);
+	}
+	backend_flow_fini(&p.flow);
+}
+
 TEST(neither_a_restart_nor_a_pause_is_a_burst)
 {
 	struct backend_totals old;
