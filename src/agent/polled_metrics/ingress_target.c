@@ -33,7 +33,7 @@ struct wanted_backend {
 struct ingress_target {
 	struct polled_target *owner;
 	VEC(struct wanted_backend) backends;
-	bool counts_calls; /* The spec names no other source of the ended calls. */
+	bool counts_calls; /* The windows have the ended calls, and no query replaces them. */
 	struct map flows; /* Of struct pod_flow, by `id`. */
 
 	/* The result of the latest round. */
@@ -65,8 +65,9 @@ ingress_target_new(struct polled_target *owner)
 	struct ingress_target *target = mem_zalloc(sizeof(*target));
 
 	target->owner = owner;
-	target->counts_calls = spec->histogram.len == 0 &&
-	    scaling_spec_entry(spec, STR(TICK_QUERY_RATE)).from == METRIC_FROM_AGENTS;
+	target->counts_calls = scaling_spec_scrapes_calls(spec) ||
+	    (spec->histogram.len == 0 &&
+		scaling_spec_entry(spec, STR(TICK_QUERY_RATE)).from == METRIC_FROM_AGENTS);
 	for (uint32_t i = 0; i < spec->ingress_backends.len; i++) {
 		struct str name = value_str(spec->ingress_backends.items[i]);
 

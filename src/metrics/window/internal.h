@@ -258,7 +258,7 @@ enum duration_sum { DURATION_CALLS, DURATION_US, DURATION__COUNT };
 
 struct series {
 	struct call_coverage calls;
-	struct own_calls own;
+	struct own_calls own, own_failures; /* The latter only if its pods are scraped. */
 	int64_t overflow_s; /* The newest bucket with an overflow_index; 0 if none. */
 	unsigned overflow_index;
 	char *key;

@@ -259,7 +259,7 @@ series_clear_data(struct series *series)
 	series->samples = NULL;
 	series->last_s = series->duplicate_s = series->overflow_s = series->repeated_s = 0;
 	call_gaps_clear(series);
-	series->own = (struct own_calls){ 0 };
+	series->own = series->own_failures = (struct own_calls){ 0 };
 	series->dirty = 0;
 	dedup_expire(series, INT64_MAX);
 }

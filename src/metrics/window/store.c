@@ -460,6 +460,22 @@ accept_calls(struct series *series, bool is_from_scraper, const struct metric_bu
 	return true;
 }
 
+/* Returns the failures of a bucket from the ingress that the scraped pods have not counted. A call
+ * that times out in a proxy's queue never reaches a pod, whose histogram then shows no fault. */
+static uint64_t
+unseen_failures(struct series *series, bool is_from_scraper, const struct metric_bucket *bucket,
+    int64_t at)
+{
+	uint64_t errors = bucket->sums.errors;
+
+	if (!series->is_scraped || !series->has_ingress || !is_from_scraper)
+		return 0;
+	if (str_eq_c(bucket->endpoint, METRIC_ENDPOINT_INGRESS))
+		return own_calls_match(&series->own_failures, errors, at) ? 0 : errors;
+	own_calls_add(&series->own_failures, errors, at);
+	return 0;
+}
+
 /* Removes the calls that do not come from the series' one source of them. Rejections
  * remain, because only callers know those, and so do the arrivals at a proxy. */
 static void
@@ -468,15 +484,18 @@ remove_foreign_calls(struct series *series, struct str agent, struct metric_buck
 {
 	bool is_ingress = str_eq_c(bucket->endpoint, METRIC_ENDPOINT_INGRESS), is_from_scraper;
 	struct metric_sums *sums = &bucket->sums;
+	uint64_t unseen;
 
 	if (series == NULL || series->watched == 0)
 		return;
 	is_from_scraper = series->scraper != NULL && str_eq_c(agent, series->scraper);
 	if (is_ingress && !(is_from_scraper && series->has_ingress))
 		bucket->arrivals = (struct arrival_counts){ 0 };
+	unseen = unseen_failures(series, is_from_scraper, bucket, at);
 	if (accept_calls(series, is_from_scraper, bucket, at))
 		return;
-	sums->requests = sums->errors = sums->slow = sums->retries = sums->overloads = 0;
+	sums->requests = sums->errors = unseen;
+	sums->slow = sums->retries = sums->overloads = 0;
 	bucket->n_latency = bucket->n_flows = bucket->lost_s = bucket->overflow_index = 0;
 	bucket->calls = METRIC_CALLS_UNKNOWN;
 	for (size_t i = ARRIVAL__SCRAPED; i < ARRIVAL__COUNT; i++)

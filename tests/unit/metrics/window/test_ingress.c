@@ -113,6 +113,40 @@ TEST(ingress_makes_up_for_own_calls_that_are_missing)
 	}
 }
 
+TEST(failures_that_scraped_pods_cannot_see_count_once)
+{
+	struct window_store *store = window_store_new();
+	const struct metric_sums *sums;
+
+	window_store_watch_begin(store);
+	window_store_watch(store,
+	    &(struct window_watch){ .key = TARGET,
+		.windows_s = { 60 },
+		.n_windows = 1,
+		.is_scraped = true,
+		.has_ingress = true,
+		.scraper = STR("a") });
+	window_store_watch_end(store);
+	/* The pods fail 2 of their 16 calls, and 8 more time out at the proxy. */
+	for (int64_t s = BEGIN; s < STEADY; s++) {
+		const struct metric_bucket buckets[] = {
+			{ TARGET, .start_s = s, .endpoint = STR(METRIC_ENDPOINT_PODS),
+			    .sums = { .requests = 16, .errors = 2 } },
+			{ TARGET, .start_s = s, .endpoint = STR(METRIC_ENDPOINT_INGRESS),
+			    .sums = { .requests = 24, .errors = 10 },
+			    .arrivals.v[ARRIVAL_COUNTERS] = 1 },
+		};
+		const struct metric_report report = { STR("a"), STR("eu"), .epoch = 1,
+			.seq = (uint64_t)s, .buckets = buckets, .n_buckets = ARRAY_LEN(buckets) };
+
+		assert_int_equal(window_store_add(store, &report, s + 1), WINDOW_ACCEPTED);
+	}
+	sums = &read_window(store, TARGET, 60, STEADY)->sums;
+	assert_in_range(sums->requests, 23 * 60, 25 * 60);
+	assert_in_range(sums->errors, 9 * 60, 11 * 60);
+	window_store_free(store);
+}
+
 TEST(silent_agent_of_the_service_is_missed_beside_the_ingress)
 {
 	struct window_store *store = with_bypass();
