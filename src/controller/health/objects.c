@@ -182,6 +182,14 @@ check_mixed_counters(const struct object_check *s, const char *error)
 	return true;
 }
 
+static bool
+lacks_ingress(const struct tick_facts *facts)
+{
+	const char *missing = facts->texts[FACT_MISSING_METRICS];
+
+	return missing != NULL && strstr(missing, " from " METRIC_ENDPOINT_INGRESS " ") != NULL;
+}
+
 /* Returns true if the policy lacks some of its input. */
 static bool
 check_metrics(const struct object_check *s)
@@ -235,6 +243,9 @@ check_metrics(const struct object_check *s)
 		lost.remedy =
 		    "The overload probably stalls the scrapes. If the metrics do not return with "
 		    "more replicas, check their source.";
+	} else if (lacks_ingress(facts)) {
+		lost.remedy = "Check ingressBackends, and ask the administrator about the chart's "
+			      "ingressProxies. See regent help kubernetes-ingress.";
 	} else if (texts[FACT_MISSING_METRICS] != NULL && facts->lacks_query_result) {
 		lost.remedy =
 		    "Start the exporter, or correct the query. regent doctor asks Prometheus which "

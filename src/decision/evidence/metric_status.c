@@ -476,9 +476,10 @@ add_samples(struct survey *s)
 static bool
 lacks_durations(const struct survey *s)
 {
+	const struct row_target_spec *spec = &s->d->object.target->spec;
 	const struct window_stats *window = &s->d->windows->long_window;
 
-	if (s->d->object.target->spec.concurrency == 0 ||
+	if (spec->concurrency == 0 || scaling_spec_scrapes_calls(spec) ||
 	    has_member(s->queries, STR(TICK_QUERY_RATE)))
 		return false;
 	return window_is_complete(window) && window->latency.total == 0 &&
@@ -503,7 +504,8 @@ add_ingress(struct survey *s)
 		add_status(s, STR(SAMPLE_INGRESS), status, true);
 	} else if (lacks_durations(s)) {
 		status.error =
-		    STR("the proxy reports no durations; add the service's own histogram");
+		    STR("the proxy reports no durations; scrape the service's own histogram in an "
+			"entry of metrics named request_rate");
 		add_status(s, STR("mean_latency_ms"), status, true);
 	}
 }
