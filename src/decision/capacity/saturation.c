@@ -27,6 +27,8 @@ enum {
 #define CALLS_ARE_BACK 1.05 /* Half of what such a step loses. */
 /* A limit that is found at once from lost calls has the error of a single reading. */
 #define SAME_LIMIT 1.25
+/* A load has fallen beyond doubt below this share: three errors of 7% in a reading of 200 calls. */
+#define LOAD_HAS_FALLEN 0.79
 
 /* The phases that may follow each phase. */
 #define TO(phase) (1u << SATURATION_##phase)
@@ -115,7 +117,12 @@ seems_saturated(const struct saturation *s, const struct saturation_input *in)
 static void
 watch_step(struct saturation *s, const struct saturation_input *in)
 {
-	if (in->has_episode || in->size >= s->size)
+	/* Saturated replicas hold at least as many calls as before the step. A reading that still
+	 * covers the removed replicas only overstates their load, so it need not settle first.
+	 * A load of 0 may be a gap in the metrics. */
+	bool has_fallen = in->load > 0 && in->load < LOAD_HAS_FALLEN * s->load;
+
+	if (in->has_episode || in->size >= s->size || has_fallen)
 		enter(s, SATURATION_NONE, in);
 	else if (rule_acts(CONTROL_RULE_LIMIT_FROM_LOST_CALLS,
 		     in->has_lost_calls && seems_saturated(s, in)))

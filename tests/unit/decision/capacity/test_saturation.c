@@ -89,6 +89,22 @@ TEST(load_that_fluctuates_is_no_limit)
 	assert_true(saturation_limit(&s) == 0);
 }
 
+/* With few calls, a reading takes minutes to settle, and no replica is removed meanwhile. */
+TEST(load_that_has_clearly_fallen_ends_the_watch_before_the_reading_settles)
+{
+	struct saturation s = { .phase = SATURATION_WATCHING, .size = 10, .load = 4 };
+	struct saturation_input noisy = settled(8, 3.4), gap = settled(8, 0),
+				fallen = settled(8, 3);
+
+	noisy.is_settled = gap.is_settled = fallen.is_settled = false;
+	run(&s, MINUTE, noisy);
+	run(&s, 1, gap);
+	assert_true(saturation_is_suspected(&s));
+	run(&s, 1, fallen);
+	assert_false(saturation_is_suspected(&s));
+	assert_true(saturation_limit(&s) == 0);
+}
+
 TEST(limit_lapses_after_an_hour_and_then_after_a_day)
 {
 	struct saturation s = { .phase = SATURATION_CONFIRMED, .size = 10, .load = 4 };
