@@ -400,11 +400,13 @@ def create_foreign_crds(plane):
 
 @pytest.fixture(scope="module")
 def reader(plane):
-    """Follows the Kubernetes guide. The pod runner needs no image, so none is built."""
+    """Follows the Kubernetes guide until the HPA is replaced. The pod runner needs no image, and
+    has a workload of its own. get_started.py follows the whole guide on real nodes.
+    """
     with GuideReader("kubernetes", plane.env) as reader:
         (reader.folder / "deploy").symlink_to(f"{SOURCE}/deploy")
-        names = "build", "install", "import", "list", "report", "switch"
-        reader.steps = dict(zip(names, reader.blocks("sh"), strict=True))
+        names = "build", "install", "sample", "import", "list", "switch"
+        reader.steps = dict(zip(names, reader.blocks("sh"), strict=False))
         yield reader
 
 
@@ -475,13 +477,11 @@ def is_allowed(plane, account, verb, group, resource, namespace, name=""):
 
 def test_roles_are_minimal(installed, plane):
     assert is_allowed(plane, "agent", "patch", "argoproj.io", "rollouts/scale", "shop")
-    assert is_allowed(plane, "agent", "watch", "", "pods", "default")  # It has the ingress proxies.
     for request in [
         ("agent", "get", "", "secrets", "regent", "regent-ca"),
         ("agent", "list", "", "configmaps", "shop"),
         ("agent", "patch", "apps", "deployments", "shop"),
         ("agent", "patch", "", "pods", "shop"),
-        ("agent", "list", "apps", "deployments", "default"),
         ("agent", "patch", "regent.example", "scalingtargets", "shop"),
         ("controller", "list", "", "pods", "regent"),
         ("pki", "get", "", "secrets", "regent", "other"),
@@ -569,9 +569,9 @@ def imported(installed, plane, reader):
 
 
 def test_imported_hpa_is_observed_and_reported(imported, reader):
-    reader.wait_for(reader.steps["list"], *reader.blocks("text"))
+    reader.wait_for(reader.steps["list"], "shop web ... 4 4 observe")
     imported.wait(
-        lambda: "shop/deployment/web" in reader.run(f"set +e; {reader.steps['report']}true"),
+        lambda: "shop/deployment/web" in reader.run("regent report || true"),
         "the report",
     )
     assert imported.resizes() == 0
@@ -693,7 +693,10 @@ def test_upgrade_restarts_one_member_at_a_time_and_keeps_sizes(upgraded, plane):
     assert upgraded.resizes() == upgraded.old_resizes
     for names in MEMBERS, AGENTS:
         assert len({upgraded.pod(name).spec["nodeName"] for name in names}) == len(names)
-    assert not is_allowed(plane, "agent", "list", "", "pods", "default")
+    assert not is_allowed(plane, "agent", "list", "", "pods", "kube-system")
+    # The namespace default has the ingress proxies, and no workload that the agent may see.
+    assert is_allowed(plane, "agent", "watch", "", "pods", "default")
+    assert not is_allowed(plane, "agent", "list", "apps", "deployments", "default")
     upgraded.scale_with_load(12)
     assert "forbidden" not in upgraded.agent_logs().lower()
 

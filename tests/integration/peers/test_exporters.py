@@ -217,6 +217,7 @@ def targets(prometheus, proposed):
 
 def test_every_row_of_the_table_has_a_sample():
     table = pathlib.Path(SOURCE, "src/api/row/dialects.def").read_text()
+    table = table[table.index(" exporters[] = {") :].split("\n};")[0]
     patterns = re.findall(r'^\t\t"[A-Za-z, -]+",\s+"([^"|]+)', table, re.M)
     assert len(patterns) == table.count("\n\t{\n")
     for pattern in patterns:
