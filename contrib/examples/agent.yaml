@@ -133,6 +133,10 @@
 # Watch only these namespaces, so that a Role in each suffices. An entry may be a comma-separated list. Empty watches all.
 #kubernetes-namespaces: [shop, billing]
 
+# Scrape these pods every second for the targets that have ingress_backends. Requires kubernetes. See regent help kubernetes-ingress.
+#ingress-proxies:
+#- {kind: contour, namespace: projectcontour, selector: app=envoy}
+
 # Use this Kubernetes API server. Leave it empty in a pod. The URL may be followed by ca=FILE, pki=DIR, token=FILE, headers=FILE and proxy=URL.
 #kubernetes-url:
 
