@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "api/row/row.h"
 #include "cli/client/client.h"
 #include "cli/kubernetes/cluster_reader.h"
 #include "cli/setup/series_labels.h"
@@ -348,15 +349,7 @@ inventory_match_series(const struct inventory *inventory, struct value series)
 static bool
 selects(struct value selector, struct value labels)
 {
-	if (selector.tag != VALUE_OBJECT || labels.tag != VALUE_OBJECT)
-		return false;
-	for (uint32_t i = 0; i < selector.len; i++) {
-		const struct value *label = value_object_get(labels, selector.pairs[i].key);
-
-		if (label == NULL || !value_eq(*label, selector.pairs[i].val))
-			return false;
-	}
-	return selector.len != 0;
+	return row_labels_match(selector, labels) && selector.len != 0;
 }
 
 /* Pods come before templates. A workload without pods, such as the idle half of a blue-green
