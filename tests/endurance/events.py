@@ -1,14 +1,18 @@
 """What happens to the shop in two hours.
 
 An event is a generator. It acts on the Run, and yields the minute of its period at which it goes on.
-Its docstring appears in the timeline.
+Its docstring appears in the timeline. Most periods have an event in each region, and none of the
+two may affect the other.
 """
+import collections
 import dataclasses
 import json
 import shutil
 
 from harness.fleet import program
-from shop import CHECKOUT_WORK_S, CONTROLLERS, NODES, RULES, guide
+from shop import CONTROLLERS, NODES, PYTHON, RULES, SERVICES, guide
+
+SALE_FLOOR, BAD_CEILING = 4, 2
 
 
 def start(_run):
@@ -24,13 +28,55 @@ def surge(run):
     run.note("The surge ends.")
 
 
+def team_rollout(run):
+    """The team shop in us rolls out a floor for its sale, as the guide to rollouts does."""
+    rules = RULES["us/shop"] | {"sale": f'at_least["the sale"] := {SALE_FLOOR}'}
+    run.note(run.shop.push_rules("us/shop", rules, "--shadow 2m --canary 5m"))
+    yield 12
+    run.note(run.shop.regent("rollout status --region us", check=False))
+
+
 def slower_release(run):
     """A release makes checkout in eu twice as slow, and stays."""
-    run.shop.write_file(NODES["eu"], "/etc/checkout-work-s", str(2 * CHECKOUT_WORK_S))
-    # At SIGHUP, gunicorn replaces its worker gracefully. It is the older process on its port.
-    script = """for address in $(pgrep -af 'gunicor[n].*checkout$' | grep -o '127[0-9.:]*' | sort -u)
-        do kill -HUP $(pgrep -of "^python3.*$address") && sleep 5; done"""
-    run.shop.hosts.ssh(NODES["eu"], script)
+    run.shop.deploy_checkout(NODES["eu"], slowdown=2)
+    yield 0
+
+
+def scanner(run):
+    """A scanner sends web in us over ten times its usual requests, twice for two minutes."""
+    for minute in 1, 4:
+        yield minute
+        run.note("The scanner starts.")
+        run.shop.start_unit(NODES["us"], "scanner", f"{PYTHON} /opt/apps/scanner.py")
+        yield minute + 2
+        run.shop.hosts.ssh(NODES["us"], "systemctl is-active scanner && systemctl stop scanner")
+        run.note("The scanner stops.")
+
+
+def full_budget(run):
+    """A large mailing takes all free database connections in eu, and the load then doubles."""
+    run.mailing_factor = 6
+    yield 3
+    run.mailing_factor = 1
+    run.note("The load doubles.")
+    run.load_factors["eu"] = 2
+    yield 6
+    run.load_factors["eu"] = 1
+    run.note("The load returns.")
+
+
+def broken_replica(run):
+    """One replica of web in us answers every call with 500, until it is repaired in minute six."""
+    marker = f"/etc/broken-{SERVICES['web'].first_port}"
+    run.shop.write_file(NODES["us"], marker, "")
+    yield 6
+    run.shop.hosts.ssh(NODES["us"], f"rm {marker}")
+    run.note("The replica is repaired.")
+
+
+def cold_deployment(run):
+    """A release of checkout in eu starts three times as slow, and takes a minute to warm up."""
+    run.shop.deploy_checkout(NODES["eu"], slowdown=2, warm_up_s=60)
     yield 0
 
 
@@ -62,11 +108,11 @@ def freeze(run):
 
 
 def bad_rule(run):
-    """An approved rule leaves web in us too few replicas, and is rolled back after four minutes."""
-    rules = RULES["us"] | {"budget": 'at_most["the budget"] := 2 if input.deployment == "web"'}
-    run.note(run.shop.push_rules("us", rules, "--approve 'we must save money'"))
+    """An approved rule of the company leaves us too few replicas, and is rolled back."""
+    rule = f'at_most["the savings"] := {BAD_CEILING} if input.region == "us"'
+    run.note(run.shop.push_rules("*", RULES["*"] | {"savings": rule}, "--approve 'to save money'"))
     yield 4
-    run.note(run.shop.regent("bundle rollback --region us"))
+    run.note(run.shop.regent("bundle rollback --region '*'"))
 
 
 def lost_controller(run):
@@ -120,7 +166,6 @@ class Event:
     """An event, and what Regent may do about it. Problems are named as history.label() does."""
 
     function: object
-    minutes: int  # The length of its period, which includes the recovery.
     harms: tuple = ()  # The regions in which calls may fail.
     harm_minutes: int = 0  # The time from its start after which no call may fail.
     needs_person: str = ""  # The problem that must be notified, because only a person can end it.
@@ -133,24 +178,40 @@ def outage(function, region):
         f"high_error_rate {region}/checkout",
         f"high_error_rate {region}/web",
     )
-    return Event(function, 12, (region,), 5, f"circuit_open {region}/circuit/payments", effects)
+    return Event(function, (region,), 5, f"circuit_open {region}/circuit/payments", effects)
 
 
 CEILING_EFFECTS = "high_error_rate us/web", "target_overloaded us/web"
 
+# The events of a period begin together. Its minutes include the recovery.
+Period = collections.namedtuple("Period", "minutes events")
+
 # Where a scale-out ends the harm, it gets the two minutes that the guide to notifications allows.
-EVENTS = {
-    each.function.__name__: each
-    for each in (
-        Event(start, 10, ("eu", "us"), 2),
-        Event(surge, 15, ("eu",), 2),
-        Event(slower_release, 10, ("eu",), 3),  # The release itself takes some of this time.
-        outage(refusing_dependency, "eu"),
-        outage(hanging_dependency, "us"),
-        Event(freeze, 14, needs_person="target_at_max eu/mail"),
-        Event(bad_rule, 12, ("us",), 5, "target_at_max us/web", CEILING_EFFECTS),
-        Event(lost_controller, 15, ("us",), 2, "member_down"),
-        Event(quiet, 10),
-        Event(upgrade, 10),
+# A release gets one more, because it takes some time itself.
+PERIODS = {
+    events[0].function.__name__: Period(minutes, events)
+    for minutes, *events in (
+        (10, Event(start, ("eu", "us"), 2)),
+        (15, Event(surge, ("eu",), 2), Event(team_rollout)),
+        (10, Event(slower_release, ("eu",), 3), Event(scanner)),
+        (12, outage(refusing_dependency, "eu")),
+        (
+            12,
+            outage(hanging_dependency, "us"),
+            Event(full_budget, ("eu",), 3 + 2, "target_at_max eu/mail"),
+        ),
+        (
+            14,
+            Event(freeze, needs_person="target_at_max eu/mail"),
+            Event(broken_replica, ("us",), 6.1, "high_error_rate us/web"),
+        ),
+        (
+            12,
+            Event(bad_rule, ("us",), 5, "target_at_max us/web", CEILING_EFFECTS),
+            Event(cold_deployment, ("eu",), 3),
+        ),
+        (15, Event(lost_controller, ("us",), 2, "member_down")),
+        (10, Event(quiet)),
+        (10, Event(upgrade)),
     )
 }

@@ -13,7 +13,7 @@ import types
 
 from shop import NODES, SLO_S
 
-Period = collections.namedtuple("Period", "event begin end")
+Interval = collections.namedtuple("Interval", "name begin end")
 LogLine = collections.namedtuple("LogLine", "time host text")
 TIME = operator.attrgetter("time")
 
@@ -26,7 +26,7 @@ def between(rows, begin, end):
 
 def short_name(key):
     """Returns eu/web for eu/shop/pool/web, and eu/circuit/payments for that circuit."""
-    return re.sub(r"/shop/(pool/|worker/)?", "/", key)
+    return re.sub(r"/(shop|orders)/(pool/|worker/)?", "/", key)
 
 
 def label(problem):
@@ -50,9 +50,9 @@ class History:
         for decision in self.decisions:
             decision.time /= 1e9
         self.begin, self.end = self.notes[0].time, self.statuses[-1].time
-        starts = [note for note in self.notes if note.event]
+        starts = [note for note in self.notes if note.period]
         ends = [note.time for note in starts[1:]] + [self.end]
-        self.periods = [Period(note.event, note.time, end) for note, end in zip(starts, ends)]
+        self.periods = [Interval(note.period, note.time, end) for note, end in zip(starts, ends)]
 
     def read(self, name):
         lines = (self.folder / f"{name}.jsonl").read_text().split("\n")[:-1]
@@ -61,8 +61,9 @@ class History:
     def clock(self, time):
         return "%d:%02d" % divmod(max(time - self.begin, 0), 60)
 
-    def period(self, event):
-        return next(period for period in self.periods if period.event == event)
+    def period(self, name):
+        """Returns the interval of the period with that first event."""
+        return next(period for period in self.periods if period.name == name)
 
     def size_at(self, name, time):
         """Returns the decided size of a target such as eu/web."""
@@ -72,6 +73,10 @@ class History:
     def size_changes(self):
         targets = [each for each in self.decisions if each.kind == "target"]
         return [each for each in targets if each.desired != each.before]
+
+    def changes_of(self, name, begin, end):
+        changes = between(self.size_changes(), begin, end)
+        return [change for change in changes if short_name(change.key) == name]
 
     def complaints(self):
         """Returns the daemons' warnings and errors, and systemd's reports of their failures."""
@@ -117,7 +122,10 @@ class History:
 
     def timeline(self):
         rows = [
-            *((note.time, "EVENT" if note.event else "operator", note.text) for note in self.notes),
+            *(
+                (note.time, "EVENT" if note.period else "operator", note.text)
+                for note in self.notes
+            ),
             *self.describe_minutes(),
             *self.describe_statuses(),
             *self.describe_decisions(),

@@ -4,6 +4,7 @@ EXTRA_DIST += \
 	tests/endurance/apps/checkout.py \
 	tests/endurance/apps/pager.py \
 	tests/endurance/apps/payments.py \
+	tests/endurance/apps/scanner.py \
 	tests/endurance/apps/visitors.py \
 	tests/endurance/apps/web.py \
 	tests/endurance/data/LICENSE \

@@ -2,10 +2,12 @@
 
     tests/lib/py tests/endurance/record.py ARCHIVE FOLDER [EVENT...]
 
-With names from events.py, only those events follow the start. README.md lists the recorded files.
+With EVENT, only the periods that begin with those events follow the start. README.md lists the
+events and the recorded files.
 """
 import concurrent.futures
 import csv
+import heapq
 import json
 import pathlib
 import signal
@@ -13,7 +15,7 @@ import sys
 import threading
 import time
 
-from events import EVENTS
+from events import PERIODS
 from harness.systemd_hosts import Hosts
 from shop import CONTROLLERS, HERE, MACHINES, NODES, TOOLS_HOST, Shop
 
@@ -32,7 +34,7 @@ class Run:
 
     def __init__(self, shop, folder):
         self.shop, self.folder = shop, folder
-        self.load_factors = dict.fromkeys(NODES, 1)
+        self.load_factors, self.mailing_factor = dict.fromkeys(NODES, 1), 1
         with open(HERE / "data/load.csv", encoding="ascii") as file:
             self.recorded_load = list(csv.DictReader(file))
         self.begin, self.is_over = time.time(), threading.Event()
@@ -42,8 +44,8 @@ class Run:
         with open(self.folder / f"{name}.jsonl", "a", encoding="utf-8") as file:
             print(json.dumps({"time": time.time(), **row}), file=file)
 
-    def note(self, text, event=None):
-        self.append("notes", text=text.strip(), event=event)
+    def note(self, text, period=None):
+        self.append("notes", text=text.strip(), period=period)
 
     def move_console_from(self, host):
         """Lets the operator leave a controller that is about to stop."""
@@ -58,7 +60,7 @@ class Run:
             self.shop.set_rate(region, rate * self.load_factors[region])
 
     def send_mailing(self):
-        names = [f"{time.time():.0f}-{n}" for n in range(MAILING_JOBS)]
+        names = [f"{time.time():.0f}-{n}" for n in range(MAILING_JOBS * self.mailing_factor)]
         self.shop.enqueue_mail(names, JOB_S)
         self.append("mailings", jobs=names)
 
@@ -99,11 +101,16 @@ class Run:
         assert not self.is_over.wait(begin + 60 * minute - time.time()), "a periodic task failed"
 
     def play(self, name):
-        event, begin = EVENTS[name], time.time()
-        self.note(event.function.__doc__, name)
-        for minute in event.function(self):
+        """Takes the steps of a period's events in the order of their minutes."""
+        period, begin = PERIODS[name], time.time()
+        self.note("\n".join(event.function.__doc__ for event in period.events), name)
+        steps = [(0, n, event.function(self)) for n, event in enumerate(period.events)]
+        while steps:
+            minute, n, generator = heapq.heappop(steps)
             self.wait_for_minute(begin, minute)
-        self.wait_for_minute(begin, event.minutes)
+            if (minute := next(generator, None)) is not None:
+                heapq.heappush(steps, (minute, n, generator))
+        self.wait_for_minute(begin, period.minutes)
 
     def play_all(self, names):
         intervals_s = {
@@ -124,7 +131,7 @@ class Run:
                     task.result()
 
 
-def record(archive, folder, names=tuple(EVENTS)):
+def record(archive, folder, names=tuple(PERIODS)):
     """Records a run in `folder`, which must not exist."""
     folder.mkdir(parents=True)
     with Hosts(*MACHINES, archive=archive) as hosts:
@@ -140,8 +147,8 @@ def record(archive, folder, names=tuple(EVENTS)):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 3 or not set(sys.argv[3:]) <= set(EVENTS):
+    if len(sys.argv) < 3 or not set(sys.argv[3:]) <= set(PERIODS):
         sys.exit(__doc__)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # This lets the machines be removed.
-    selected = ["start", *sys.argv[3:]] if sys.argv[3:] else list(EVENTS)
+    selected = ["start", *sys.argv[3:]] if sys.argv[3:] else list(PERIODS)
     record(sys.argv[1], pathlib.Path(sys.argv[2]), selected)

@@ -4,7 +4,8 @@ Each region has one node with this chain. The agent scales web and checkout as p
 
     visitors -> HAProxy -> web -> HAProxy with a circuit -> checkout -> a circuit -> payments
 
-The region eu also has RQ workers, whose metrics come from Prometheus. No setting is changed.
+The team shop owns web, and the team orders owns checkout and both circuits. In the region eu, shop
+also has RQ workers, whose metrics come from Prometheus. No setting is changed.
 """
 import collections
 import json
@@ -31,24 +32,33 @@ AGENT_CONFIG = "/etc/regent/regent-agent.yaml"
 CONCURRENCY, REPLICAS_MIN, REPLICAS_MAX = 4, 2, 30
 SLO_S = 2
 CHECKOUT_WORK_S = 0.4
+CONNECTIONS_PER_REPLICA, CONNECTIONS_MAX = 10, 120  # to the database that both teams use
 
-Service = collections.namedtuple("Service", "proxy_port first_port command proxy_flags calls spec")
+Service = collections.namedtuple(
+    "Service", "team proxy_port first_port command proxy_flags depends_on spec"
+)
 SERVICES = {
     "web": Service(
+        "shop",
         7001,
         8001,
         f"{PYTHON} /opt/apps/web.py {{port}}",
         "",
-        "checkout",
+        ["orders/pool/checkout", "orders/circuit/checkout"],
         {"labels": {"tier": "critical"}},
     ),
     "checkout": Service(
+        "orders",
         7002,
         8301,
         f"{PYTHON} -m gunicorn --threads {CONCURRENCY} --bind 127.0.0.1:{{port}} checkout",
         "--circuit checkout --client-timeout 4s",
-        "payments",
-        {"service": "checkout", "parameters": {"pool": 10}},
+        ["orders/circuit/payments"],
+        {
+            "service": "checkout",
+            "caller_namespaces": ["shop"],
+            "parameters": {"pool": CONNECTIONS_PER_REPLICA},
+        },
     ),
 }
 CIRCUITS = {
@@ -56,18 +66,38 @@ CIRCUITS = {
     "payments": {"service": "payments", "timeout": "1s", "retries": 1},
 }
 
-US_WEB_FLOOR, US_HEADROOM = 3, 1.2
-RULES = {
+CRITICAL_FLOOR, US_HEADROOM = 3, 1.2
+DATABASE_BUDGET = f"""\
+priorities := {{"orders": 1, "shop": 0}}
+
+budget["database connections"] := {{
+\t"max": {CONNECTIONS_MAX},
+\t"weight": input.spec.parameters.pool,
+\t"priority": priorities[input.namespace],
+}}"""
+RULES = {  # by scope and package
+    "*": {
+        "critical": f'at_least["critical"] := {CRITICAL_FLOOR} if input.labels.tier == "critical"',
+        "limit": 'at_most["the company\'s limit"] := 25',
+    },
     "eu": {
-        "database": 'at_most["database connections"] := 200 / input.spec.parameters.pool',
+        "database": DATABASE_BUDGET,
         "freeze": 'no_scale_in contains "change freeze" if data.external.freeze.active\n\n'
         'no_scale_out contains "change freeze" if data.external.freeze.active',
     },
-    "us": {
-        "critical": f'at_least["critical"] := {US_WEB_FLOOR} if input.labels.tier == "critical"',
-        "spare": f'headroom["spare capacity"] := {US_HEADROOM}',
-    },
+    "us": {"spare": f'headroom["spare capacity"] := {US_HEADROOM}'},
+    "eu/orders": {"limit": 'at_most["the licenses"] := 10'},
+    "us/shop": {"limit": 'at_most["the cost"] := 20'},
 }
+
+
+def scope_flags(scope):
+    region, _, namespace = scope.partition("/")
+    return f"--region '{region}'" + (f" --namespace {namespace}" if namespace else "")
+
+
+def target_key(region, name):
+    return f"{region}/{SERVICES[name].team}/pool/{name}"
 
 
 def guide(page, section, language="sh"):
@@ -79,17 +109,17 @@ def manifest():
     targets, circuits = {}, {}
     for region, node in NODES.items():
         for name, service in SERVICES.items():
-            targets[f"{region}/shop/pool/{name}"] = {
+            targets[target_key(region, name)] = {
                 "min": REPLICAS_MIN,
                 "max": REPLICAS_MAX,
                 "concurrency": CONCURRENCY,
                 "slo": {"p99_latency": f"{SLO_S}s"},
                 "actuator": {"agent": node},
-                "depends_on": [f"{region}/shop/circuit/{service.calls}"],
+                "depends_on": [f"{region}/{callee}" for callee in service.depends_on],
                 **service.spec,
             }
         for name, spec in CIRCUITS.items():
-            circuits[f"{region}/shop/circuit/{name}"] = spec
+            circuits[f"{region}/orders/circuit/{name}"] = spec
     return {"targets": targets, "circuits": circuits}
 
 
@@ -122,11 +152,24 @@ class Shop:
     def wait_for_members(self):
         self.wait_for(self.console, "regent cluster status")
 
-    def push_rules(self, region, rules, flags=""):
+    def push_rules(self, scope, rules, flags=""):
         shutil.rmtree(self.hosts.opt / "policy", ignore_errors=True)
         for name, text in rules.items():
             write(self.hosts.opt, f"policy/{name}.rego", f"package rules.{name}\n\n{text}\n")
-        return self.regent(f"bundle push /opt/policy --region {region} {flags}")
+        return self.regent(f"bundle push /opt/policy {scope_flags(scope)} {flags}")
+
+    def write_release(self, node, slowdown=1, warm_up_s=0):
+        """Installs a version of checkout. Only the workers that start afterward run it."""
+        release = {"mean_work_s": slowdown * CHECKOUT_WORK_S, "warm_up_s": warm_up_s}
+        self.write_file(node, "/etc/checkout.json", json.dumps(release))
+
+    def deploy_checkout(self, node, **release):
+        """Replaces the workers of checkout with a new version, one replica every five seconds."""
+        self.write_release(node, **release)
+        # At SIGHUP, gunicorn replaces its worker gracefully. It is the older process on its port.
+        script = """for address in $(pgrep -af 'gunicor[n].*checkout$' | grep -o '127[0-9.:]*' | sort -u)
+            do kill -HUP $(pgrep -of "^python3.*$address") && sleep 5; done"""
+        self.hosts.ssh(node, script)
 
     def set_freeze(self, is_active):
         write(self.hosts.opt, "freeze.json", json.dumps({"active": is_active}))
@@ -158,7 +201,7 @@ class Shop:
         self.apply_project()
         for region, node in NODES.items():
             for name in SERVICES:
-                explain = f"regent explain target {region}/shop/pool/{name}"
+                explain = f"regent explain target {target_key(region, name)}"
                 self.wait_for(self.console, f"{explain} | grep '[1-9] ready'")
             self.start_unit(node, "visitors", f"{PYTHON} /opt/apps/visitors.py /opt/rate-{region}")
 
@@ -196,7 +239,7 @@ class Shop:
 
     def install_node(self, region):
         node, pools, scrapes = NODES[region], [], []
-        self.write_file(node, "/etc/checkout-work-s", str(CHECKOUT_WORK_S))
+        self.write_release(node)
         command = f"{PYTHON} -m gunicorn --threads 32 --bind 127.0.0.1:7003 payments"
         self.start_unit(node, "payments", command)
         for name, service in SERVICES.items():
@@ -220,6 +263,7 @@ class Shop:
         self.hosts.ssh(TOOLS_HOST, f"regent init shop --region eu --prometheus {url}")
         proposal = yaml.safe_load(self.hosts.ssh(TOOLS_HOST, "cat shop/targets.yaml"))
         (spec,) = proposal["targets"].values()
+        spec["parameters"] = {"pool": CONNECTIONS_PER_REPLICA}
         return spec | {"mode": "enforce", "actuator": {"agent": NODES["eu"]}}
 
     def apply_project(self):
@@ -229,5 +273,5 @@ class Shop:
         self.regent(f"notify add oncall --webhook http://{TOOLS_HOST}:8080/")
         self.regent("apply -f /opt/project.json --name shop --create-region")
         self.set_freeze(False)
-        for region, rules in RULES.items():
-            self.push_rules(region, rules)
+        for scope, rules in RULES.items():
+            self.push_rules(scope, rules)

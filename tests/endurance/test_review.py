@@ -8,17 +8,19 @@ import pathlib
 import re
 
 import pytest
-from events import EVENTS
+from events import BAD_CEILING, PERIODS, SALE_FLOOR
 from harness.queue_helpers import job_names, read_events
 from history import History, between, is_harmed, label, short_name
 from record import record
 from shop import (
     CHECKOUT_WORK_S,
     CONCURRENCY,
+    CONNECTIONS_MAX,
+    CONNECTIONS_PER_REPLICA,
+    CRITICAL_FLOOR,
     NODES,
     REPLICAS_MIN,
     US_HEADROOM,
-    US_WEB_FLOOR,
 )
 
 # The mean times in the folder apps.
@@ -28,7 +30,7 @@ VISIT_S = 15
 # These are from the guide "Scaling to an SLO".
 UTILIZATION, TOLERANCE, STABILIZATION_S = 0.7, 1.1, 120
 
-# The warnings and errors that the daemons may log, by event.
+# The warnings and errors that the daemons may log, by period.
 CIRCUIT_LINES = "circuit changed|local breaker opened"
 COMPLAINTS = {
     "refusing_dependency": CIRCUIT_LINES,
@@ -47,7 +49,7 @@ def _history():
     return history
 
 
-@pytest.fixture(name="period", params=EVENTS)
+@pytest.fixture(name="period", params=PERIODS)
 def _period(history, request):
     return history.period(request.param)
 
@@ -59,9 +61,10 @@ def is_healthy_throughout(history, begin, end):
 
 
 def test_calls_suffer_only_while_an_event_explains_it(history, period):
-    event = EVENTS[period.event]
+    events = PERIODS[period.name].events
     for region in NODES:
-        begin = period.begin + (60 * event.harm_minutes if region in event.harms else 0)
+        minutes = [event.harm_minutes for event in events if region in event.harms]
+        begin = period.begin + 60 * max(minutes, default=0)
         calls = between(history.calls[region], begin, period.end - VISIT_S)
         assert calls
         assert not [history.clock(call.time) for call in calls if not call.ok], region
@@ -84,16 +87,18 @@ def test_each_period_ends_healthy(history, period):
 
 
 def test_only_what_needs_a_person_is_notified_and_only_once(history, period):
-    event, messages = EVENTS[period.event], between(history.notifications, period.begin, period.end)
+    events = PERIODS[period.name].events
+    messages = between(history.notifications, period.begin, period.end)
     firing = {each.id: label(vars(each)) for each in messages if each.status == "firing"}
-    causes = [problem for problem in firing.values() if problem not in event.effects]
-    assert causes == ([event.needs_person] if event.needs_person else [])
+    effects = {effect for event in events for effect in event.effects}
+    causes = set(firing.values()) - effects
+    assert causes == {event.needs_person for event in events if event.needs_person}
     assert len(set(firing.values())) == len(firing)
     assert {each.id for each in messages if each.status == "resolved"} == set(firing)
 
 
 def test_daemons_complain_only_about_the_event(history, period):
-    expected = COMPLAINTS.get(period.event)
+    expected = COMPLAINTS.get(period.name)
     lines = between(history.complaints(), period.begin, period.end)
     assert not [line for line in lines if not (expected and re.search(expected, line.text))]
 
@@ -102,7 +107,8 @@ def needs(history, region, begin, end):
     """Returns the replicas that the manual's formula gives each service, from the visits alone."""
     calls = between(history.calls[region], begin, end)
     is_slower = region == "eu" and any(
-        period.event == "slower_release" and period.begin < begin for period in history.periods
+        period.name in ("slower_release", "bad_rule") and period.begin < begin
+        for period in history.periods
     )
     order_s = PAYMENT_S + CHECKOUT_WORK_S * (2 if is_slower else 1)
     busy_s = {"checkout": order_s * sum(call.path == "/order" for call in calls)}
@@ -124,9 +130,9 @@ def test_sizes_return_to_the_formula(history, period):
 
 @pytest.mark.parametrize("event", ["refusing_dependency", "hanging_dependency"])
 def test_outage_of_a_dependency_neither_adds_nor_removes_capacity(history, event):
-    begin, (region,) = history.period(event).begin, EVENTS[event].harms
+    begin, (region,) = history.period(event).begin, PERIODS[event].events[0].harms
     for change in between(history.size_changes(), begin + VISIT_S, begin + 5 * 60):
-        if change.key.startswith(f"{region}/shop/pool/"):
+        if re.match(rf"{region}/\w+/pool/", change.key):
             before = history.size_at(short_name(change.key), begin + VISIT_S)
             # The random load can add one replica at any time.
             assert change.before < change.desired <= before + 1, change.reason
@@ -138,15 +144,68 @@ def test_surge_gets_its_replicas_within_seconds(history):
     assert history.size_at("eu/web", begin + 8) >= 2 * history.size_at("eu/web", begin)
 
 
+def test_surge_reaches_the_callee_of_another_team_at_once(history):
+    begin = history.period("surge").begin
+    reasons = [change.reason for change in history.changes_of("eu/checkout", begin, begin + 8)]
+    assert any(re.search("on their way from .*web", reason) for reason in reasons), reasons
+
+
+def test_rollout_of_a_team_takes_effect_only_after_its_shadow_step(history):
+    period = history.period("surge")
+    assert history.size_at("us/web", period.begin + 2 * 60) < SALE_FLOOR
+    assert history.size_at("us/web", period.end) == SALE_FLOOR
+
+
+def test_scanner_buys_no_replica(history):
+    period = history.period("slower_release")
+    for name in "us/web", "us/checkout":
+        before = history.size_at(name, period.begin)
+        changes = history.changes_of(name, period.begin, period.end)
+        assert not [change.reason for change in changes if change.desired > before]
+
+
+def connections_at(history, time):
+    replicas = history.size_at("eu/checkout", time) + history.size_at("eu/mail", time)
+    return replicas * CONNECTIONS_PER_REPLICA
+
+
+def test_two_teams_never_exceed_their_budget(history):
+    for change in history.size_changes():
+        assert connections_at(history, change.time + 0.001) <= CONNECTIONS_MAX, change.reason
+
+
+def test_orders_take_connections_from_the_mailing(history):
+    """The workers finish jobs of 15 s before they stop, and each of the two moves takes a tick."""
+    doubling = history.period("hanging_dependency").begin + 3 * 60
+    assert connections_at(history, doubling) == CONNECTIONS_MAX
+    assert history.size_at("eu/checkout", doubling + 60) > history.size_at("eu/checkout", doubling)
+
+
+def test_broken_replica_costs_no_capacity_and_at_most_one_step(history):
+    period = history.period("freeze")
+    before = history.size_at("us/web", period.begin)
+    for change in history.changes_of("us/web", period.begin, period.begin + 6 * 60):
+        assert before <= change.desired <= 2 * before, change.reason
+
+
+def test_cold_deployment_does_not_feed_itself(history):
+    """New replicas start cold too. One step in a call graph can triple the size."""
+    period = history.period("bad_rule")
+    for name in "eu/web", "eu/checkout":
+        before = history.size_at(name, period.begin)
+        for change in history.changes_of(name, period.begin, period.end):
+            assert change.desired <= 3 * before, change.reason
+
+
 def test_freeze_holds_its_region(history):
     begin = history.period("freeze").begin
     changes = between(history.size_changes(), begin + 5, begin + 10 * 60)
     assert not [change.reason for change in changes if change.key.startswith("eu/")]
 
 
-def test_ceiling_overrules_the_floor_until_the_rollback_restores_the_size(history):
+def test_company_overrules_all_floors_until_the_rollback_restores_the_size(history):
     begin = history.period("bad_rule").begin
-    assert history.size_at("us/web", begin + 20) < US_WEB_FLOOR
+    assert history.size_at("us/web", begin + 20) == BAD_CEILING < CRITICAL_FLOOR
     assert history.size_at("us/web", begin + 4 * 60 + 20) >= history.size_at("us/web", begin)
 
 

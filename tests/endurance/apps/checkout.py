@@ -1,4 +1,5 @@
 """The checkout service, for gunicorn. It calls payments through Regent's Python library."""
+import json
 import pathlib
 import random
 import time
@@ -7,7 +8,16 @@ import urllib.request
 import regent
 
 # A release replaces this file, and lets gunicorn reload its workers.
-MEAN_WORK_S = float(pathlib.Path("/etc/checkout-work-s").read_text(encoding="ascii"))
+RELEASE = json.loads(pathlib.Path("/etc/checkout.json").read_text(encoding="ascii"))
+STARTED = time.monotonic()
+COLD_SLOWDOWN = 3
+
+
+def mean_work_s():
+    """A new worker starts cold, and becomes evenly faster until its warm-up ends."""
+    age_s = time.monotonic() - STARTED
+    coldness = 1 - age_s / RELEASE["warm_up_s"] if age_s < RELEASE["warm_up_s"] else 0
+    return RELEASE["mean_work_s"] * (1 + (COLD_SLOWDOWN - 1) * coldness)
 
 
 @regent.circuit("payments")
@@ -18,7 +28,7 @@ def pay():
 def application(_request, start_response):
     try:
         pay()
-        time.sleep(MEAN_WORK_S * random.uniform(0.5, 1.5))
+        time.sleep(mean_work_s() * random.uniform(0.5, 1.5))
         status = "200 OK"
     except (OSError, regent.RejectedError):
         status = "503 Service Unavailable"

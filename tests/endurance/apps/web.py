@@ -1,10 +1,12 @@
 """The storefront, on aiohttp: python3 web.py PORT. An order calls checkout through its proxy."""
 import asyncio
+import os
 import sys
 
 import aiohttp
 from aiohttp import web
 
+PORT = int(sys.argv[1])
 CHECKOUT_URL = "http://127.0.0.1:7002/"
 CHECKOUT_TIMEOUT = aiohttp.ClientTimeout(total=4)
 
@@ -12,6 +14,8 @@ database_connections = asyncio.Semaphore(4)
 
 
 async def page(request):
+    if os.path.exists(f"/etc/broken-{PORT}"):
+        return web.Response(status=500)
     async with database_connections:
         await asyncio.sleep(float(request.query["work_s"]))
         if request.path != "/order":
@@ -39,4 +43,4 @@ async def client_session(application):
 app = web.Application()
 app.add_routes([web.get("/", page), web.get("/order", page), web.get("/chat", chat)])
 app.cleanup_ctx.append(client_session)
-web.run_app(app, host="127.0.0.1", port=int(sys.argv[1]), access_log=None, shutdown_timeout=5)
+web.run_app(app, host="127.0.0.1", port=PORT, access_log=None, shutdown_timeout=5)
