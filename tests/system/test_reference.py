@@ -26,6 +26,7 @@ MARKDOWN_FILES = [
     *PAGES.values(),
     f"{DOCS}/README.md",
     *glob.glob(f"{SOURCE}/*.md"),
+    f"{SOURCE}/tests/README.md",
     *SUBSYSTEM_READMES,
 ]
 
