@@ -22,6 +22,7 @@ COUNTED_REPORTS = ("AT_ONCE", "AGENT", "SUSTAINED", "NOTICE")
 DECISION_README = "src/decision/README.md"
 ABLATION = "src/decision/ablation"
 FAILURE_MODES = "src/docs/guides/failure-modes.md"
+LIMITATIONS = "src/docs/limitations.md"
 TEST_REFERENCE = re.compile(r"^(?:  )?<!-- test: (tests/\S+)::(\w+) -->$", re.M)
 
 
@@ -109,6 +110,15 @@ def each_failure_mode_names_existing_tests():
                 yield f"{FAILURE_MODES}: {path} has no test {name}"
 
 
+def limitations_have_one_page():
+    """A list at the end of a guide repeats that page, and the two soon differ."""
+    for path in tracked_files():
+        if path.startswith("src/docs/") and path.endswith(".md") and path != LIMITATIONS:
+            for number, line in lines(path):
+                if re.match(r"#+ (known )?limitations\b", line, re.I):
+                    yield f"{path}:{number}: move this section to {LIMITATIONS}"
+
+
 def each_limit_is_enforced_and_reported():
     """A limit that the code does not count would be reached silently."""
     words = {
@@ -192,6 +202,7 @@ RULES = [
     make_dist_ships_every_committed_file,
     scripts_name_existing_paths,
     each_failure_mode_names_existing_tests,
+    limitations_have_one_page,
     each_limit_is_enforced_and_reported,
     decision_readme_covers_explain,
     decision_readme_names_existing_paths,
