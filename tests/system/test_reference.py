@@ -254,9 +254,9 @@ def test_repository_paths_in_code_spans_exist():
             r"`((?:src|tests|contrib|deploy|include)/[\w./*-]+)", without_code(read(path))
         )
     }
-    build_products = {"tests/chaos/raft_sim/sim", "tests/fuzz/fuzz_NAME"}
+    not_committed = {"tests/chaos/raft_sim/sim", "tests/fuzz/fuzz_NAME", "src/X/file.c"}
     assert [
-        name for name in paths - build_products if not glob.glob(os.path.join(SOURCE, name))
+        name for name in paths - not_committed if not glob.glob(os.path.join(SOURCE, name))
     ] == []
 
 
