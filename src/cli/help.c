@@ -275,6 +275,7 @@ help_manual(struct buf *out)
 
 struct help_options {
 	bool man, html, schema;
+	const char *table;
 };
 
 static const struct option help_table[] = {
@@ -284,6 +285,8 @@ static const struct option help_table[] = {
 	    "Print the whole manual as one HTML file", NULL },
 	{ "schema", 0, OPTION_FLAG, offsetof(struct help_options, schema), NULL,
 	    "Print the JSON Schema of a target, a circuit or settings", NULL },
+	/* This option is hidden, because only `make update-tables` and the lint use it. */
+	{ "table", 0, OPTION_TEXT, offsetof(struct help_options, table), "NAME", NULL, NULL },
 	{ 0 },
 };
 
@@ -305,21 +308,34 @@ print_schema(const struct call *call)
 	return EXIT_OK;
 }
 
-/* Loads the manual, with the help of every command as its command reference. */
-static const struct manual *
-load_manual(struct arena *arena)
+/* Returns the help of every command as Markdown, allocated in `arena`. */
+static struct str
+command_reference(struct arena *arena)
 {
 	struct buf markdown = { 0 };
-	const struct manual *manual;
+	struct str text;
 
 	for (size_t i = 0; commands[i] != NULL; i++) {
 		buf_printf(&markdown, "### regent %s\n\n```text\n", commands[i]->name);
 		help_command(commands[i], &markdown);
 		buf_add_c(&markdown, "```\n\n");
 	}
-	manual = manual_load(arena, buf_str(&markdown));
+	text = str_from_c(arena_strdup(arena, buf_cstr(&markdown)));
 	buf_fini(&markdown);
-	return manual;
+	return text;
+}
+
+/* Prints a generated table as Markdown. It reads no page, so the pages may be out of date. */
+static enum exit_code
+print_table(const struct call *call, const char *name)
+{
+	struct buf out = { 0 };
+
+	if (!manual_add_table(str_from_c(name), command_reference(call->arena), &out))
+		return command_usage(call->command, "the manual has no table %s", name);
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
 }
 
 /* Joins the arguments into a topic name: "High availability" is high-availability. */
@@ -415,7 +431,9 @@ help_run(const struct call *call)
 		return command_usage(call->command, "use only one of --man, --html and --schema");
 	if (options->schema)
 		return print_schema(call);
-	manual = load_manual(call->arena);
+	if (options->table != NULL)
+		return print_table(call, options->table);
+	manual = manual_load(call->arena, command_reference(call->arena));
 	if (options->html)
 		manual_add_html(manual, &out);
 	else if (call->n_args == 0 && options->man)

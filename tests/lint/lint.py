@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the lint rules of layers.py, style.py and repository.py.
+"""Runs the lint rules of layers.py, style.py, repository.py and manual_tables.py.
 
     builddir=build/gcc tests/lint/lint.py [WORD]
 
@@ -11,6 +11,7 @@ import sys
 
 sys.dont_write_bytecode = True  # The source tree may be read-only.
 import layers
+import manual_tables
 import repository
 import style
 from sources import Skip
@@ -38,4 +39,5 @@ def run(rules, word=""):
 
 
 if __name__ == "__main__":
-    sys.exit(run(layers.RULES + style.RULES + repository.RULES, *sys.argv[1:2]))
+    RULES = layers.RULES + style.RULES + repository.RULES + manual_tables.RULES
+    sys.exit(run(RULES, *sys.argv[1:2]))

@@ -1,5 +1,10 @@
 # Lint rules for the architecture, the coding style and the repository, and standard linters.
 dist_check_SCRIPTS += tests/lint/lint.py tests/lint/linters.py
-EXTRA_DIST += tests/lint/layers.py tests/lint/repository.py \
+EXTRA_DIST += tests/lint/layers.py tests/lint/manual_tables.py tests/lint/repository.py \
 	tests/lint/sources.py tests/lint/style.py
 TESTS += tests/lint/lint.py tests/lint/linters.py
+
+# Rewrites the generated tables in src/docs, which the lint compares with the code.
+.PHONY: update-tables
+update-tables: regent$(EXEEXT)
+	python3 $(srcdir)/tests/lint/manual_tables.py

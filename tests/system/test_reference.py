@@ -46,6 +46,10 @@ def without_code(markdown):
     return re.sub(r"^```.*?^```", "", markdown, flags=re.M | re.S)
 
 
+def without_generated_tables(markdown):
+    return re.sub(r"^<!-- table: .*?^<!-- end of table -->", "", markdown, flags=re.M | re.S)
+
+
 def shell_blocks(markdown):
     return re.findall(r"^```sh\n(.*?)^```", markdown, re.M | re.S)
 
@@ -109,8 +113,9 @@ def test_every_schema_property_has_a_description():
 def test_every_page_is_listed_and_rendered_in_every_form():
     html = run_regent("help", "--html").out
     listed = run_regent("help", "topics").out
-    assert html.startswith("<!DOCTYPE html>") and not re.search("<!-- (table|test)", html)
-    assert "The full list is generated" not in html
+    assert html.startswith("<!DOCTYPE html>") and not re.search("<!-- (table|end|test)", html)
+    # The committed copy of a table must not appear beside the generated one.
+    assert html.count("<li><code>actuator.plugin</code> (") == 1
     for topic, path in PAGES.items():
         title = read(path).splitlines()[0].removeprefix("# ")
         man_page = run_regent("help", topic, "--man").out
@@ -322,7 +327,8 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     ):
         known |= set(re.findall(r'"(\w+)"', read(path)))
     for topic, path in PAGES.items():
-        named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", read(path))
+        text = without_generated_tables(read(path))
+        named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", text)
         assert set(named) <= known, topic
 
 
@@ -372,7 +378,7 @@ def test_every_command_and_flag_named_in_markdown_exists():
     ]
     unknown = []
     for path in sorted({*MARKDOWN_FILES, *readmes} - {f"{SOURCE}/CHANGELOG.md"}):
-        text = read(path).replace("\\\n", " ")
+        text = without_generated_tables(read(path)).replace("\\\n", " ")
         code = re.findall(r"`([^`]+)`", without_code(text))
         code += re.findall(r"^    (.*)", without_code(text), re.M)
         code += "".join(

@@ -10,6 +10,7 @@
 #define TEST_PREFIX "<!-- test: "
 #define TABLE_PREFIX "<!-- table: "
 #define TABLE_SUFFIX " -->"
+#define TABLE_END "<!-- end of table -->"
 
 /* Other names of topics: common synonyms. */
 static const struct {
@@ -88,7 +89,18 @@ is_test_reference(struct str line)
 	    str_starts_with(line, STR("  " TEST_PREFIX));
 }
 
-/* Inserts the generated tables, and drops the names of tests, which a search must not find. */
+bool
+manual_add_table(struct str name, struct str command_reference, struct buf *out)
+{
+	if (!str_eq_c(name, "commands"))
+		return reference_table_add(name, out);
+	buf_add_str(out, command_reference);
+	return true;
+}
+
+/* Replaces the committed copy of each table with the generated one, which is never out of date and
+ * has one row on each line, as the search needs. Also drops the names of tests, which a search must
+ * not find. */
 static void
 preprocess(struct str text, struct str command_reference, struct buf *out)
 {
@@ -103,14 +115,8 @@ preprocess(struct str text, struct str command_reference, struct buf *out)
 		}
 		name = str_from(line.p + strlen(TABLE_PREFIX),
 		    line.len - strlen(TABLE_PREFIX TABLE_SUFFIX));
-		if (str_eq_c(name, "commands"))
-			buf_add_str(out, command_reference);
-		else
-			MUST(reference_table_add(name, out));
-		buf_add_byte(out, '\n');
-		/* Drop the paragraph that substitutes for the table in the repository. */
-		markdown_next_line(&text); /* the empty line before it */
-		while (line.len > 0)
+		MUST(manual_add_table(name, command_reference, out));
+		while (text.len > 0 && !str_eq_c(line, TABLE_END))
 			line = markdown_next_line(&text);
 	}
 }

@@ -3,8 +3,9 @@
  *
  * 1. src/docs/README.md is the table of contents. Each "- [Title](path): summary" item
  *    is a topic, named after its file; each "## " heading starts a group.
- * 2. A line "<!-- table: NAME -->" and the paragraph after it are replaced by a table
- *    generated from the code, so that the reference cannot drift from the programs.
+ * 2. The lines from "<!-- table: NAME -->" to "<!-- end of table -->" are replaced by a table
+ *    generated from the code, so that the reference cannot drift from the programs. They
+ *    hold a copy for readers of the repository, which `make update-tables` writes.
  * 3. tests/system/test_reference.py checks the links and runs the examples.
  *
  * The embedded files are trusted: a malformed one is a bug and aborts. Functions named
@@ -59,6 +60,10 @@ void manual_add_html(const struct manual *manual, struct buf *out);
 /* Appends the sections that best match the words of `query`, as plain text, and lists
  * further matches. Returns false, appending nothing, if no section matches. */
 bool manual_search(const struct manual *manual, const char *query, struct buf *out);
+
+/* Appends a generated table as Markdown: `command_reference` for the table "commands", or else one
+ * of reference_table_add(). Returns false for an unknown name. */
+bool manual_add_table(struct str name, struct str command_reference, struct buf *out);
 
 /* Appends a generated table as a Markdown list. Returns false for an unknown name. */
 bool reference_table_add(struct str name, struct buf *out);
