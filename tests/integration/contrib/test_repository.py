@@ -10,6 +10,7 @@ from harness import SOURCE
 
 PLACEHOLDER = r"regent\\?\.example"
 REPORT_PLACEHOLDER = "<https://regent.example/report-a-vulnerability>\n"
+SITE_PLACEHOLDER = "<!--regent.example/site-->"
 SCRIPTS = "contrib/release", "contrib/lib/release/set-repository"
 OTHER_INPUTS = "contrib/lib/debian.sh", "contrib/clients/java/pom.xml", ".clang-format"
 
@@ -60,6 +61,7 @@ def test_every_placeholder_is_replaced_once(checkout):
         assert f"name: circuits.{group}" in read("deploy/helm/regent/files/crds.yaml")
         assert re.escape(group) + "/fencing-token" in read("contrib/integrations/hooks/kubectl")
         assert "<https://github.com/Acme/regent/security/advisories/new>" in read("SECURITY.md")
+        assert "(https://acme.github.io/regent/)" in read("README.md")
     left = git(checkout, "grep", "-IlE", PLACEHOLDER)
     assert set(left) <= {*SCRIPTS, os.path.relpath(__file__, SOURCE)}
     assert "already set" in set_repository(checkout).stderr
@@ -70,6 +72,7 @@ def small_checkout(tmp_path):
     """Has one file of each kind, with placeholders even after the real ones have been replaced."""
     copy_sources(tmp_path, *SCRIPTS, *OTHER_INPUTS)
     (tmp_path / "SECURITY.md").write_text(REPORT_PLACEHOLDER)
+    (tmp_path / "README.md").write_text(f"Read it here{SITE_PLACEHOLDER}.\n")
     (tmp_path / "a.c").write_text("/* regent.example */\n")
     (tmp_path / "a.py").write_text("# regent.example\n")
     git(tmp_path, "init")
@@ -90,6 +93,19 @@ def test_security_policy_gets_the_address_for_reports(small_checkout, arguments,
     result = set_repository(small_checkout, *arguments)
     assert result.returncode == 0, result.stderr
     assert (small_checkout / "SECURITY.md").read_text() == f"<{expected}>\n"
+
+
+@pytest.mark.parametrize(
+    "repository, link",
+    [
+        ("github.com/Acme/Scaler.git", " and [as a site](https://acme.github.io/Scaler/)"),
+        ("gitlab.com/acme/regent", ""),  # No workflow publishes a site there.
+    ],
+)
+def test_readme_links_to_the_site_only_on_github(small_checkout, repository, link):
+    result = set_repository(small_checkout, repository)
+    assert result.returncode == 0, result.stderr
+    assert (small_checkout / "README.md").read_text() == f"Read it here{link}.\n"
 
 
 @pytest.mark.parametrize("arguments", [[], ["security@example.org"], ["https://a|b"]])
