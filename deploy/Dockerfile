@@ -52,10 +52,14 @@ CMD ["help"]
 FROM runtime AS plugins
 USER root
 COPY contrib/plugins /tmp/plugins
+# The second pip command downloads nothing, so it fails if a dependency is not pinned.
 RUN apt-get update && \
     apt-get install -y --no-install-recommends python3-venv && \
     python3 -m venv /opt/regent-plugins && \
-    /opt/regent-plugins/bin/pip install --no-cache-dir '/tmp/plugins[aws,nomad,docker,datadog]' && \
+    /opt/regent-plugins/bin/pip install --no-cache-dir --require-hashes --only-binary :all: \
+        -r /tmp/plugins/requirements.txt && \
+    /opt/regent-plugins/bin/pip install --no-cache-dir --no-index --no-build-isolation \
+        '/tmp/plugins[aws,nomad,docker,datadog]' && \
     rm -rf /tmp/plugins /var/lib/apt/lists/*
 USER 65532:65532
 
