@@ -7,3 +7,7 @@ appVersion: 0.1.0
 # The pods of a StatefulSet have a label with their number since this version.
 kubeVersion: ">=1.28.0-0"
 keywords: [autoscaling, circuit-breaker, rego]
+annotations:
+  # The release workflow pushes the image here. contrib/release makes this the default of
+  # image.repository in the packaged chart, while a checkout uses a locally built image.
+  published-image: regent.example/registry

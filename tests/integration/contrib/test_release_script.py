@@ -2,8 +2,10 @@
 import pathlib
 import shutil
 import subprocess
+import tarfile
 
 import pytest
+import yaml
 from harness import SOURCE
 
 pytestmark = pytest.mark.main_path
@@ -53,7 +55,7 @@ def builds_packages(checkout, **environment):
 @pytest.fixture(name="checkout")
 def _checkout(tmp_path):
     """A repository in which an earlier run has built the packages and the archive."""
-    for path in "tests/lib", "tests/integration/contrib":
+    for path in "deploy/helm", "tests/lib", "tests/integration/contrib":
         shutil.copytree(TOP / path, tmp_path / path)
     for path, body in STUBS.items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
@@ -75,6 +77,18 @@ def test_artifacts_are_kept_until_a_package_has_an_update(checkout):
     (checkout / "build/dist-root/updates").write_text("libssl3\n")
     assert builds_packages(checkout)
     assert not (checkout / "build/dist/archive.tar.gz").exists()
+
+
+def test_packaged_chart_differs_only_in_using_the_published_image(checkout):
+    done = release(checkout, "chart")
+    assert done.returncode == 0, done.stderr
+    (package,) = checkout.glob("build/dist/regent-*.tgz")
+    with tarfile.open(package) as files:
+        chart = yaml.safe_load(files.extractfile("regent/Chart.yaml"))
+        values = yaml.safe_load(files.extractfile("regent/values.yaml"))
+    expected = yaml.safe_load((TOP / "deploy/helm/regent/values.yaml").read_text())
+    expected["image"]["repository"] = chart["annotations"]["published-image"]
+    assert values == expected
 
 
 def test_artifacts_are_not_kept_without_their_root(checkout):

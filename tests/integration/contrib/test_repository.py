@@ -62,6 +62,9 @@ def test_every_placeholder_is_replaced_once(checkout):
         assert re.escape(group) + "/fencing-token" in read("contrib/integrations/hooks/kubectl")
         assert "<https://github.com/Acme/regent/security/advisories/new>" in read("SECURITY.md")
         assert "(https://acme.github.io/regent/)" in read("README.md")
+        assert "published-image: ghcr.io/acme/regent\n" in read("deploy/helm/regent/Chart.yaml")
+        assert "oci://ghcr.io/acme/regent/charts/regent " in read("src/docs/guides/install.md")
+        assert "--repo Acme/regent " in read("src/docs/guides/install.md")
     left = git(checkout, "grep", "-IlE", PLACEHOLDER)
     assert set(left) <= {*SCRIPTS, os.path.relpath(__file__, SOURCE)}
     assert "already set" in set_repository(checkout).stderr
