@@ -3,7 +3,7 @@
  *   trip contains "many errors" if input.metrics.error_rate > 10
  *
  * This compiles, but can never hold. The check refuses what is provably wrong, and warns of what
- * is only probably wrong. docs/reference/input.md has both lists. */
+ * is only probably wrong. docs/reference/input.md has examples of both. */
 #pragma once
 
 #include "opa/bundle/bundle.h"
