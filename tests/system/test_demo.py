@@ -107,17 +107,20 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     url, token = demo.expect(rf"(http://127.0.0.1:{port}/)#token=(\w{{32}})$").groups()
     with pytest.raises(ConnectionRefusedError):  # A listener on all addresses would accept this.
         socket.create_connection(("127.0.0.2", port))
-    scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
-    # The formula or a step against the overload explains the size.
-    assert re.search("the load needs|the next step is", scaled[2]), demo.output
     for pattern in (
-        "replicas keep up",
         "payments +is repaired",
         r"circuit \S+ -> closed",
-        "has 9 replicas for the sale",
-        "each roll their own rule back",
         "FAILED",
         "is stopped before it decides anything",
+        "load +rises",
+    ):
+        demo.expect(pattern)
+    scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
+    assert scaled[2].startswith("in a surge, "), demo.output
+    for pattern in (
+        "replicas keep up",
+        "has 12 replicas for the sale",
+        "each roll their own rule back",
         "is the new leader",
         "replicas keep up",
         "back in the cluster",
@@ -157,8 +160,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     )
     assert f"{scaled[1]}  {scaled[2]}" in decisions
     assert (
-        '-> 9  the rule "the sale" (demo/shop: sale.rego:3) asks for at least 12, '
-        'but the rule "database connections" (*: database.rego:3) allows at most 9\n'
+        '-> 12  the rule "the sale" (demo/shop: sale.rego:3) asks for at least 15, '
+        'but the rule "database connections" (*: database.rego:3) allows at most 12\n'
     ) in decisions
     os.killpg(demo.process.pid, signal.SIGINT)
     demo.assert_ends_cleanly(0)

@@ -14,14 +14,18 @@
 enum {
 	POLL_MS = 500,
 	DECISIONS_MAX = 32, /* read per poll */
-	BASE_RATE = 8,
-	PEAK_RATE = 28, /* requests per second */
+	BASE_RATE = 12,
+	PEAK_RATE = 42, /* requests per second */
+	OVERLOAD_QUEUED = 24, /* waiting requests at which the demo reports an overload */
 	SLO_MS = 500, /* as `regent init` proposes for a p99 of 125 to 250 ms */
 	STEP_S = 10, /* of the wall clock; the forecaster reads the metrics once per step */
+	/* A rise is no surge while the last minute has ten seconds without calls. */
+	BASELINE_S = 52,
 	PROGRESS_S = 12, /* between two reports on a running rollout */
+	HEALTHY_S = 5, /* before the outage */
 	OUTAGE_S = 8, /* after the circuit opens; long enough to show on the dashboard */
 	LOAD_MINUTES = 60, /* after the last step */
-	CEILING_REPLICAS = 9, /* the result of CEILING_RULE */
+	CEILING_REPLICAS = 12, /* the result of CEILING_RULE */
 	LINE_COLUMNS = 100,
 };
 
@@ -40,8 +44,8 @@ enum {
 	"circuits:\n" \
 	"  " DEMO_REGION "/shop/circuit/payments: {service: payments}\n"
 #define DASHBOARD_FORMAT "http://127.0.0.1:%u/#token=%s"
-#define FLOOR_RULE "at_least[\"the sale\"] := 12 if input.deployment == \"checkout\""
-#define CEILING_RULE "at_most[\"database connections\"] := 90 / input.spec.parameters.pool"
+#define FLOOR_RULE "at_least[\"the sale\"] := 15 if input.deployment == \"checkout\""
+#define CEILING_RULE "at_most[\"database connections\"] := 120 / input.spec.parameters.pool"
 #define BAD_RULE "desired_replicas := ceil(input.metrics.request_rate / 360)"
 
 struct demo_options {
@@ -71,6 +75,7 @@ struct demo {
 	struct shop *shop;
 	struct shop_stats stats; /* at the latest poll */
 	int64_t started_ns;
+	int64_t load_changed_ns;
 	int64_t progress_due_ns; /* of the next report on the rollout */
 	unsigned rate; /* the current load */
 	unsigned leader; /* member ID */
@@ -283,7 +288,7 @@ checkout_keeps_up(struct demo *demo, struct diag *cause)
 {
 	const struct shop_stats *stats = &demo->stats;
 
-	if (!demo->is_overloaded && stats->queued >= SHOP_QUEUE_MAX * 3 / 4) {
+	if (!demo->is_overloaded && stats->queued >= OVERLOAD_QUEUED) {
 		demo->is_overloaded = true;
 		print_event(demo, "checkout", "overloaded: %u requests are queued, latency %u ms",
 		    stats->queued, stats->latency_ms);
@@ -409,6 +414,7 @@ set_load(struct demo *demo, unsigned rate)
 				    "falls to",
 	    rate);
 	demo->rate = rate;
+	demo->load_changed_ns = clock_mono_ns();
 	demo->is_overloaded = false;
 	shop_set_load(demo->shop, rate);
 }
@@ -450,22 +456,11 @@ start(struct demo *demo, struct diag *diag)
 }
 
 static enum err
-step_scale_out(struct demo *demo, struct diag *diag)
-{
-	const int64_t step_ns = STEP_S * NS_PER_S;
-
-	set_load(demo, BASE_RATE);
-	/* The forecaster needs half a step of calls to learn their normal time. A rise at the
-	 * start of the next gets the earliest decision, and nearly the same one in every run. */
-	if (watch_for(demo, step_ns / 2, diag) != OK ||
-	    watch_for(demo, step_ns - clock_wall_ns() % step_ns, diag) != OK)
-		return diag->code;
-	return raise_load(demo, PEAK_RATE, diag);
-}
-
-static enum err
 step_outage(struct demo *demo, struct diag *diag)
 {
+	set_load(demo, BASE_RATE);
+	if (watch_for(demo, HEALTHY_S * NS_PER_S, diag) != OK)
+		return diag->code;
 	print_event(demo, "payments", "starts to fail every call");
 	shop_set_outage(demo->shop, true);
 	if (wait_for(demo, circuit_is_open, diag) != OK ||
@@ -476,6 +471,37 @@ step_outage(struct demo *demo, struct diag *diag)
 	    demo->stats.payments_failed, demo->stats.payments_rejected);
 	shop_set_outage(demo->shop, false);
 	return wait_for(demo, circuit_is_closed, diag);
+}
+
+static enum err
+step_bad_policy(struct demo *demo, struct diag *diag)
+{
+	static const char policy[] = "package scaling\n\n" BAD_RULE "\n";
+
+	if (file_make_dirs("policy", diag) != OK ||
+	    file_write("policy/scaling.rego", policy, strlen(policy), diag) != OK ||
+	    wait_for(demo, policy_is_pushed, diag) != OK)
+		return diag->code;
+	print_event(demo, "rollout",
+	    "starts for a policy that takes the request rate to be per minute:\n" BAD_RULE);
+	demo->progress_due_ns = clock_mono_ns() + PROGRESS_S * NS_PER_S;
+	return wait_for(demo, rollout_has_failed, diag);
+}
+
+static enum err
+step_surge(struct demo *demo, struct diag *diag)
+{
+	const int64_t step_ns = STEP_S * NS_PER_S;
+	int64_t wait_ns = MAX(demo->load_changed_ns + BASELINE_S * NS_PER_S - clock_mono_ns(), 0);
+
+	/* The load rises at the start of a step, so that no regular evaluation sees a part of the
+	 * rise first, and every run gets nearly the same decision. */
+	wait_ns += step_ns - (clock_wall_ns() + wait_ns) % step_ns;
+	print_event(demo, "load", "is steady at %u requests/s, and will jump in %d s", demo->rate,
+	    (int)(wait_ns / NS_PER_S) + 1);
+	if (watch_for(demo, wait_ns, diag) != OK)
+		return diag->code;
+	return raise_load(demo, PEAK_RATE, diag);
 }
 
 static enum err
@@ -503,21 +529,6 @@ step_rules(struct demo *demo, struct diag *diag)
 		return diag->code;
 	print_event(demo, "policy", "the team and the company each roll their own rule back");
 	return OK;
-}
-
-static enum err
-step_bad_policy(struct demo *demo, struct diag *diag)
-{
-	static const char policy[] = "package scaling\n\n" BAD_RULE "\n";
-
-	if (file_make_dirs("policy", diag) != OK ||
-	    file_write("policy/scaling.rego", policy, strlen(policy), diag) != OK ||
-	    wait_for(demo, policy_is_pushed, diag) != OK)
-		return diag->code;
-	print_event(demo, "rollout",
-	    "starts for a policy that takes the request rate to be per minute:\n" BAD_RULE);
-	demo->progress_due_ns = clock_mono_ns() + PROGRESS_S * NS_PER_S;
-	return wait_for(demo, rollout_has_failed, diag);
 }
 
 static enum err
@@ -549,10 +560,10 @@ static const struct step {
 	enum err (*run)(struct demo *demo, struct diag *diag);
 	unsigned controllers_min;
 } steps[] = {
-	{ "Scale out", step_scale_out, 1 },
 	{ "Open and close a circuit", step_outage, 1 },
-	{ "Put a team's rule under the company's", step_rules, 1 },
 	{ "Stop a bad policy", step_bad_policy, 1 },
+	{ "Answer a surge", step_surge, 1 },
+	{ "Put a team's rule under the company's", step_rules, 1 },
 	{ "Replace the leader", step_failover, 3 },
 };
 
@@ -649,8 +660,8 @@ const struct command command_demo = {
 	.arguments = "",
 	.summary = "Run a local demo of scaling, a circuit breaker and a rollout",
 	.about = "Starts a controller, an agent, two sample HTTP services and a load generator\n"
-		 "on loopback, in a temporary directory. It then raises the load, breaks a\n"
-		 "dependency, pushes a company's rule, a team's and then a bad policy, and\n"
+		 "on loopback, in a temporary directory. It then breaks a dependency, pushes\n"
+		 "a bad policy, raises the load, adds a company's rule and a team's, and\n"
 		 "prints what Regent decides.\n\n"
 		 "It needs regentd and regent-agent, but not root. It uses no existing\n"
 		 "configuration, context or cluster, and removes everything when it ends.",

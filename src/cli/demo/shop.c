@@ -1,5 +1,7 @@
 /* An open-loop load generator and two HTTP services on one event loop. Checkout is a bounded
- * FIFO queue in front of its replicas, and uses the agent's HTTP API like any application. */
+ * FIFO queue in front of its replicas, and uses the agent's HTTP API like any application. Like a
+ * client library's middleware, it also reports the requests in flight, so that Regent counts them
+ * when they arrive. */
 #include "cli/demo/shop.h"
 
 #include <inttypes.h>
@@ -19,7 +21,7 @@ enum {
 	TICK_MS = 20,
 	REPORT_MS = 250,
 	CATCH_UP_MS = 1000, /* load that is still sent after a stall */
-	REQUESTS_MAX = 96, /* in flight, in the generator and in checkout */
+	REQUESTS_MAX = 160, /* in flight, in the generator and in checkout */
 	HOOK_INPUT_MAX = 64 << 10,
 };
 
@@ -292,7 +294,7 @@ on_report(void *owner, const struct http_reply *reply)
 }
 
 static void
-report(struct shop *shop)
+report_outcomes(struct shop *shop)
 {
 	if (shop->outcomes.len == 0)
 		return;
@@ -301,6 +303,19 @@ report(struct shop *shop)
 	    arena_printf(shop->scratch, "{\"outcomes\":[%s]}", buf_cstr(&shop->outcomes)),
 	    on_report, shop);
 	buf_clear(&shop->outcomes);
+}
+
+static void
+report_in_flight(struct shop *shop)
+{
+	unsigned in_flight = 0;
+
+	for (size_t i = 0; i < REQUESTS_MAX; i++)
+		in_flight += shop->requests[i].shop != NULL;
+	send_request(shop, shop->agent_port, "/v1/signals",
+	    arena_printf(shop->scratch,
+		"{\"target\":\"checkout\",\"source\":\"shop\",\"in_flight\":%u}", in_flight),
+	    on_report, shop);
 }
 
 static void
@@ -319,7 +334,8 @@ on_tick(uv_timer_t *timer)
 		run_replica(shop, &shop->replicas[i], i >= shop->stats.replicas, now_ms);
 	if (now_ms - shop->reported_ms >= REPORT_MS) {
 		shop->reported_ms = now_ms;
-		report(shop);
+		report_outcomes(shop);
+		report_in_flight(shop);
 		apply_desired_replicas(shop);
 	}
 	uv_mutex_lock(&shop->lock);

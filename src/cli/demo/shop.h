@@ -13,9 +13,9 @@
 
 enum {
 	SHOP_REPLICA_RATE = 8, /* requests per second that one replica can serve */
-	SHOP_REPLICAS_INITIAL = 2,
-	SHOP_REPLICAS_MAX = 16,
-	SHOP_QUEUE_MAX = 32, /* waiting requests; checkout responds with 503 beyond this */
+	SHOP_REPLICAS_INITIAL = 3,
+	SHOP_REPLICAS_MAX = 24,
+	SHOP_QUEUE_MAX = 96, /* waiting requests; checkout responds with 503 beyond this */
 };
 
 struct shop;
