@@ -1,11 +1,18 @@
-"""Tests the `docker run` command that contrib/demo and contrib/check print outside of Debian."""
+"""Tests the container in which contrib/demo and contrib/check run outside of Debian."""
 import shutil
+import socket
 import subprocess
 
 import pytest
 from harness import SOURCE
+from harness.fleet import free_port
 
 pytestmark = pytest.mark.main_path
+
+CONTAINER_STATUS = 42
+# These clients print their own name and the arguments of `run`, one in each line.
+RUN = rf'[ "$1" = run ] && printf "%s\n" "${{0##*/}}" "$@" && exit {CONTAINER_STATUS}'
+WORKING, STOPPED = f"{RUN}; exit 0", f"{RUN}; echo cannot connect >&2; exit 1"
 
 
 @pytest.fixture(name="checkout")
@@ -14,27 +21,27 @@ def _checkout(tmp_path):
     shutil.copytree(f"{SOURCE}/contrib/lib", top / "contrib/lib")
     for name in "demo", "check":
         shutil.copy(f"{SOURCE}/contrib/{name}", top / "contrib")
+    (tmp_path / "bin").mkdir()
+    for name in "bash", "dirname", "sed":
+        (tmp_path / "bin" / name).symlink_to(shutil.which(name))
     return top
 
 
-def docker_arguments(checkout, script, *arguments, release=""):
-    """Runs a script with hardly any tools, and returns what its command would pass to Docker."""
+def run(checkout, command, clients, release="", **env):
+    """Runs a command in the checkout, with hardly any tools apart from the `clients`."""
     tools = checkout.parent / "bin"
-    tools.mkdir()
-    for name in "bash", "dirname", "sed":
-        (tools / name).symlink_to(shutil.which(name))
-    stubs = {
-        "cat": f'[ "$1" = /etc/debian_version ] || exec /bin/cat "$@"; echo {release}',
-        "docker": r'printf "%s\n" "$@"',
-    }
-    for name, body in stubs.items():
+    cat = f'[ "$1" = /etc/debian_version ] || exec /bin/cat "$@"; echo {release}'
+    for name, body in {"cat": cat, **clients}.items():
         (tools / name).write_text(f"#!/bin/sh\n{body}\n")
         (tools / name).chmod(0o755)
-    options = {"env": {"PATH": str(tools)}, "text": True, "capture_output": True}
-    done = subprocess.run([checkout / script, *arguments], check=False, **options)
-    assert done.returncode == 1, done.stderr
-    _explanation, command = done.stderr.strip().split("\n\n")
-    return subprocess.run(command, shell=True, check=True, **options).stdout.splitlines()
+    env["PATH"] = str(tools)
+    return subprocess.run(command, cwd=checkout, env=env, text=True, capture_output=True)
+
+
+def printed_arguments(checkout, result, client="docker"):
+    """Returns the client and its arguments from the command that a script has printed."""
+    _explanation, command = result.stderr.strip().split("\n\n")
+    return run(checkout, ["/bin/sh", "-c", command], {client: WORKING}).stdout.splitlines()
 
 
 @pytest.mark.parametrize("release", ["", "11.9", "trixie/sid"])
@@ -44,18 +51,77 @@ def docker_arguments(checkout, script, *arguments, release=""):
         ["contrib/demo"],
         ["contrib/demo", "--stay"],
         ["contrib/check"],
-        ["contrib/check", "--fresh", "sh", "-c", "echo 'a  b' $HOME", ""],
+        ["contrib/check", "echo 'a  b' $HOME", ""],
     ],
 )
-def test_command_has_the_same_arguments_and_cannot_change_the_checkout(checkout, command, release):
-    arguments = docker_arguments(checkout, *command, release=release)
+def test_container_has_the_same_arguments_and_cannot_change_the_checkout(
+    checkout, command, release
+):
+    result = run(checkout, command, {"docker": WORKING}, release)
+    assert result.returncode == CONTAINER_STATUS, result.stderr
+    assert "needs Debian 12 or 13. It now runs in a container" in result.stderr
+    arguments = result.stdout.splitlines()
+    assert arguments == printed_arguments(checkout, result)
     assert arguments[-len(command) :] == command
     assert {"run", "--init", f"{checkout}:/src:ro"} <= set(arguments)
-    assert ("--privileged" in arguments) == ("--fresh" in command)
+    assert "--privileged" not in arguments
     # Docker refuses this option without a terminal.
     assert "-it" not in arguments
 
 
-def test_dashboard_of_the_demo_is_published_on_loopback(checkout):
-    arguments = docker_arguments(checkout, "contrib/demo")
-    assert {"127.0.0.1:7413:7413", "REGENT_DEMO_HOST=0.0.0.0"} <= set(arguments)
+@pytest.mark.parametrize(
+    "clients, expected",
+    [
+        ({"docker": WORKING, "podman": WORKING}, "docker"),
+        ({"docker": STOPPED, "podman": WORKING}, "podman"),
+        ({"podman": WORKING}, "podman"),
+    ],
+)
+def test_first_working_engine_gets_the_full_name_of_the_image(checkout, clients, expected):
+    arguments = run(checkout, ["contrib/check"], clients).stdout.splitlines()
+    assert arguments[0] == expected and "docker.io/library/debian:13" in arguments
+
+
+@pytest.mark.parametrize(
+    "clients, reason",
+    [
+        ({}, "Neither Docker nor Podman is installed"),
+        ({"docker": STOPPED}, "docker is installed, but does not work: cannot connect"),
+        ({"podman": STOPPED}, "podman is installed, but does not work: cannot connect"),
+    ],
+)
+@pytest.mark.parametrize("script", ["contrib/demo", "contrib/check"])
+def test_without_an_engine_the_reason_and_the_command_are_printed(
+    checkout, script, clients, reason
+):
+    result = run(checkout, [script], clients)
+    assert result.returncode == 1 and reason in result.stderr
+    client = next(iter(clients), "docker")
+    arguments = printed_arguments(checkout, result, client)
+    assert (arguments[0], arguments[-1]) == (client, script)
+
+
+def test_privileged_container_is_only_printed(checkout):
+    command = ["contrib/check", "--fresh", "sh", "-c", "echo 'a  b' $HOME", ""]
+    result = run(checkout, command, {"docker": WORKING})
+    assert result.returncode == 1 and "privileged container" in result.stderr
+    assert result.stdout.endswith("0 passed, 1 failed, 0 skipped\n")
+    arguments = printed_arguments(checkout, result)
+    assert "--privileged" in arguments and arguments[-len(command) :] == command
+
+
+def published_port(checkout, preferred):
+    """Returns the dashboard's port, which must be the same on the host and in the container."""
+    result = run(checkout, ["contrib/demo"], {"docker": WORKING}, REGENT_DEMO_PORT=str(preferred))
+    arguments = result.stdout.splitlines()
+    host, port, inner_port = arguments[arguments.index("-p") + 1].split(":")
+    assert (host, inner_port) == ("127.0.0.1", port)
+    assert {f"REGENT_DEMO_PORT={port}", "REGENT_DEMO_HOST=0.0.0.0"} <= set(arguments)
+    return int(port)
+
+
+def test_dashboard_of_the_demo_is_published_on_a_free_port_of_loopback(checkout):
+    port = free_port()
+    assert published_port(checkout, port) == port
+    with socket.create_server(("127.0.0.1", port)):
+        assert published_port(checkout, port) > port
