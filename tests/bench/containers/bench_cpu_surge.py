@@ -8,6 +8,7 @@ runs the programs in $builddir. It prints the arguments of `row` in contrib/benc
 the finished trials. These files in the output directory are kept up to date:
 
     rows.txt, rounds.txt     the medians, and the values of each round
+    cpu-surge.svg            the README's chart of the part `step5`
     progress.log             the timetable, the use of the CPU, and the clients' longest delay
     TRIAL/series.tsv         the calls and the size in each second since the event
     TRIAL/orders.tsv         each change of the size
@@ -23,7 +24,7 @@ from cpu_surge.scenarios import TWINS
 from cpu_surge.trial import SURGE_REASON, Trial
 from harness.fleet import OK, run_regent, write
 from harness.kubernetes_nodes import GATEWAY
-from surge.results import Results
+from surge.results import Results, StepChart
 from surge.runner import Runner, main, raise_priority
 
 # The highest acceptable values. Each other row is only information.
@@ -33,6 +34,13 @@ BOUNDS = {
     "step30": STEP_BOUNDS | {"regent.failed_over_oracle": 1.5},
     **{twin.part: {"regent.cost_over_hpa": 1.1} for twin in TWINS if twin.load == 1},
 }
+STEP_CHART = StepChart(
+    file="cpu-surge.svg",
+    heading="The load on CPU-bound pods triples: Regent and the Kubernetes HPA",
+    part="step5",
+    labels={"regent": "Regent", "hpa": "HPA"},
+    seconds=range(-20, 240, 2),
+)
 CLOSE_S = 30  # The pods of a trial are gone this long after its end.
 WARMING_PODS = 9  # This room is kept for the trials whose event has not begun.
 DOWNLOAD_PORT, DOWNLOAD_CHUNK = 9000, bytes(10_000)
@@ -52,7 +60,7 @@ class Testbed(Runner):
     """The node with the chart, and the trials."""
 
     def __init__(self, options, twins):
-        super().__init__(options, Results(Trial.figures, BOUNDS))
+        super().__init__(options, Results(Trial.figures, BOUNDS, STEP_CHART))
         raise_priority()  # Kubernetes inherits this, and the clients then get more.
         self.chart = Chart(f"{self.output}/logs")
         self.platforms = {"chart": self.chart}

@@ -36,12 +36,18 @@ group_ingress_surge() {
 	surge_rows ingress-surge ingress-surge
 }
 
-# Only the steps run in every round.
+# Only the steps run in every round. CPU_SURGE_FLAGS selects parts instead, as in
+# CPU_SURGE_FLAGS='--parts step5' for the README's figures and chart.
 group_cpu_surge() {
 	prepare regent regentd regent-agent
 	install uwsgi-core uwsgi-plugin-python3
 	"$top/contrib/peers" docker docker_engine kubernetes kubelet coredns metrics_server >&2 ||
 		fail "cannot install the peers"
+	if [ -n "${CPU_SURGE_FLAGS:-}" ]; then
+		# shellcheck disable=SC2086 # CPU_SURGE_FLAGS is a list of words.
+		surge_rows cpu-surge cpu-surge $CPU_SURGE_FLAGS
+		return
+	fi
 	surge_rows cpu-surge cpu-surge-steps --parts step5 step30
 	surge_rows cpu-surge cpu-surge-others --rounds 1 \
 		--parts job download cold garbage neighbor loop flood headroom bursts

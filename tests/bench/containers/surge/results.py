@@ -38,9 +38,15 @@ BOUNDS = {
 # The twins with which a twin's failed calls and cost are compared, if its part has them.
 PEERS = {"regent": ("hpa", "hpa_queue", "oracle", "fixed"), "circuit": ("regent",)}
 
-# The chart shows these twins of the part `kubelet`, in these seconds since the step.
-CHART_LABELS = {"regent": "Regent", "hpa_queue": "HPA, same queue", "hpa": "HPA, no queue"}
-CHART_SECONDS = range(-20, 140, 2)
+# A chart shows the twins of one part that have `labels`, in the `seconds` since the step.
+StepChart = collections.namedtuple("StepChart", "file heading part labels seconds")
+CHART = StepChart(
+    file="surge.svg",
+    heading="The load triples on real pods: Regent and the Kubernetes HPA",
+    part="kubelet",
+    labels={"regent": "Regent", "hpa_queue": "HPA, same queue", "hpa": "HPA, no queue"},
+    seconds=range(-20, 140, 2),
+)
 
 
 def size_at(trial, at):
@@ -132,14 +138,14 @@ def orders(trial):
     )
 
 
-def step_chart(trials):
-    """Returns the README's chart. For each twin, it shows the round with the median of failures."""
+def draw_step_chart(layout, trials):
+    """Returns a StepChart as SVG. For each twin, it shows the round with the median of failures."""
 
     def failed(trial):
         return trial.summary(trial.begin, trial.end).failed
 
-    sizes, failures, seconds = [], [], CHART_SECONDS
-    for (name, label), color in zip(CHART_LABELS.items(), chart.COLORS):
+    sizes, failures, seconds = [], [], layout.seconds
+    for (name, label), color in zip(layout.labels.items(), chart.COLORS):
         rounds = sorted((each for each in trials if each.twin.name == name), key=failed)
         if not rounds:
             continue
@@ -151,7 +157,7 @@ def step_chart(trials):
     load = trials[0].twin.load
     sizes.append(chart.Line("need", chart.REFERENCE, [(seconds.start, need(1)), (0, need(load))]))
     return chart.draw_chart(
-        "The load triples on real pods: Regent and the Kubernetes HPA",
+        layout.heading,
         {"Ordered replicas": sizes, "Failed calls (%)": failures},
         [(f"{RATE} calls/s", seconds.start, 0), (f"{load * RATE} calls/s", 0, seconds.stop)],
         {second: f"{second} s" for second in range(0, seconds.stop, 30)},
@@ -161,13 +167,13 @@ def step_chart(trials):
 class Results:
     """The figures of the finished trials."""
 
-    def __init__(self, figures_of=figures, bounds=BOUNDS):
-        self.figures_of, self.bounds = figures_of, bounds
+    def __init__(self, figures_of=figures, bounds=BOUNDS, step_chart=CHART):
+        self.figures_of, self.bounds, self.step_chart = figures_of, bounds, step_chart
         self.values, self.units = collections.defaultdict(list), {}
         self.charted_trials = []
 
     def add(self, trial):
-        if trial.twin.part == "kubelet":
+        if trial.twin.part == self.step_chart.part and trial.twin.name in self.step_chart.labels:
             self.charted_trials.append(trial)
         for name, value, unit in self.figures_of(trial):
             self.values[trial.twin.part, trial.twin.name, name].append(value)

@@ -93,7 +93,9 @@ class Runner:
             write(self.output, "rows.txt", self.rows())
             write(self.output, "rounds.txt", self.results.rounds())
             if trial in self.results.charted_trials:
-                write(self.output, "surge.svg", results.step_chart(self.results.charted_trials))
+                layout = self.results.step_chart
+                svg = results.draw_step_chart(layout, self.results.charted_trials)
+                write(self.output, layout.file, svg)
             self.log(f"{trial.name} has finished")
         except Exception:
             self.failed.append(trial.name)
