@@ -227,8 +227,8 @@ reference_topics = api circuit client-protocol commands configuration custom-res
 	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \
 	exporters sources target
 reference_topics += circuit-details measurements scaling-details
-manual_images = architecture autoscaling circuit-states decision hpa-comparison memory rollout \
-	slo-steps surge
+manual_images = architecture autoscaling circuit-states cpu-surge decision hpa-comparison memory \
+	rollout slo-steps surge
 topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md src/docs/tutorial/haproxy.md \
 	src/docs/concepts.md src/docs/glossary.md src/docs/limitations.md \
