@@ -79,26 +79,41 @@ def test_every_command_of_the_tutorial_succeeds(tmp_path):
 
 
 def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
-    critical, database = code_blocks("README.md", "rego")
-    (target,) = code_blocks("README.md", "yaml")
-    commands, _layers = code_blocks("README.md", "sh", "From a goal to a decision")
-    write(str(tmp_path), "targets.yaml", target)
-    write(str(tmp_path), "policy/critical.rego", critical)
-    write(str(tmp_path), "policy/database.rego", database)
-    apply, push, explain, rollback = commands.splitlines()
+    paths = "company/critical.rego", "region/database.rego", "team/sale.rego"
+    for path, rule in zip(paths, code_blocks("README.md", "rego"), strict=True):
+        write(str(tmp_path), path, rule)
+    write(str(tmp_path), "targets.yaml", *code_blocks("README.md", "yaml"))
+    (commands,) = code_blocks("README.md", "sh", "From a goal to a decision")
+    apply, push_company, push_region, push_team, explain, rollback = commands.splitlines()
     script = f"""{START_DAEMONS}
         {apply}
-        {push} 2>&1
+        {push_company}
         until grep '"desired":6' /tmp/checkout.json; do sleep 0.2; done  # No call is needed.
         {explain}
+        {push_region}
+        {push_team}
+        until grep '"desired":10' /tmp/checkout.json; do sleep 0.2; done
+        {explain}
+        regent decisions
         {rollback}
-        while {explain} | head -n 1 | grep critical.rego; do sleep 0.2; done
+        while {explain} | head -n 1 | grep -e sale.rego -e database.rego; do sleep 0.2; done
     """
     output = run_script(script, tmp_path)
-    assert code_blocks("src/docs/guides/policies.md", "text")[0] in output  # The matches.
-    assert "checkout: 6 replicas: a critical service (eu: critical.rego:3)" in output
-    _change, reason = code_blocks("README.md", "text")[0].strip().split("  ")
-    assert reason in output
+    assert "checkout: 6 replicas: a critical service (*: critical.rego:3)" in output
+    (decision,) = code_blocks("README.md", "text")
+    assert " ".join(decision.split()) in " ".join(output.split()), output
+
+
+def test_policy_guide_shows_the_matches_of_its_first_two_rules(tmp_path):
+    critical, database, *_ = code_blocks("src/docs/guides/policies.md", "rego")
+    write(str(tmp_path), "policy/critical.rego", critical)
+    write(str(tmp_path), "policy/database.rego", database)
+    write(str(tmp_path), "targets.yaml", *code_blocks("README.md", "yaml"))
+    script = f"""{START_DAEMONS}
+        regent apply -f targets.yaml
+        regent bundle push policy --region eu 2>&1
+    """
+    assert code_blocks("src/docs/guides/policies.md", "text")[0] in run_script(script, tmp_path)
 
 
 def test_rules_of_the_guides_pass_their_tests_and_are_accepted_together(dev, tmp_path):
