@@ -99,11 +99,12 @@ TEST(a_packet_becomes_a_report)
 	fixture_stop(&fixture);
 }
 
-/* Waits until the first quarter of a second after `second_s`. */
 static void
-wait_past_second(struct fixture *fixture, int64_t second_s)
+wait_for_next_second(struct fixture *fixture)
 {
-	while (clock_wall_ns() / NS_PER_S <= second_s || clock_wall_ns() % NS_PER_S > NS_PER_S / 4)
+	int64_t second_s = clock_wall_ns() / NS_PER_S;
+
+	while (clock_wall_ns() / NS_PER_S == second_s)
 		fixture_run_for(fixture, 10);
 }
 
@@ -111,13 +112,12 @@ wait_past_second(struct fixture *fixture, int64_t second_s)
 TEST(errors_are_never_more_than_requests)
 {
 	struct fixture fixture;
-	int64_t second_s;
 
 	start(&fixture);
-	wait_past_second(&fixture, 0);
-	second_s = clock_wall_ns() / NS_PER_S;
+	wait_for_next_second(&fixture);
 	send_statsd(&fixture, "web.err:4|c");
-	wait_past_second(&fixture, second_s);
+	/* The agent keeps the errors only until the next second. */
+	wait_for_next_second(&fixture);
 	send_statsd(&fixture, "web.ok:10|c\npayments.call:1|ms");
 	fixture_run_until(&fixture, all_reported);
 	assert_int_equal(reported(&fixture, "eu/shop/service/shop", "requests"), 10);
