@@ -142,11 +142,12 @@ static bool
 is_responsible(const struct outbox_input *input, const struct problem *problem)
 {
 	int64_t age_s = input->wall_ns / NS_PER_S - problem->since_s;
+	unsigned wait_s = problem->is_overload ? HEALTH_SCALE_OUT_S : pending_s[problem->type];
 
 	/* The others may need a while to reach a member that has restarted at a new address. */
 	if (problem->type == PROBLEM_NO_LEADER)
 		return age_s >= (input->has_seen_leader ? OUTBOX_NO_LEADER_S : HEALTH_TRANSIENT_S);
-	return input->is_leader && MAX(age_s, problem->listed_s) >= pending_s[problem->type];
+	return input->is_leader && MAX(age_s, problem->listed_s) >= wait_s;
 }
 
 /* Starts and ends */

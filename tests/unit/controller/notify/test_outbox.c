@@ -169,6 +169,25 @@ TEST(scale_out_has_time_to_end_the_bad_calls)
 	EXPECT_AFTER(1, "+3");
 }
 
+TEST(circuit_that_only_sheds_load_waits_for_the_scale_out)
+{
+	add(PROBLEM_CIRCUIT_OPEN)->is_overload = true;
+	EXPECT_AFTER(HEALTH_SCALE_OUT_S - 1, "");
+	EXPECT_AFTER(1, "+1");
+}
+
+TEST(circuit_that_opens_after_shedding_load_is_sent_at_once)
+{
+	struct problem *circuit = add(PROBLEM_CIRCUIT_OPEN);
+
+	circuit->is_overload = true;
+	EXPECT_AFTER(10, "");
+	circuit->is_overload = false;
+	EXPECT_AFTER(1, "+1");
+	circuit->is_overload = true;
+	EXPECT_AFTER(HEALTH_TRANSIENT_S, "");
+}
+
 TEST(problem_that_keeps_returning_is_sent)
 {
 	add(PROBLEM_HIGH_ERROR_RATE)->listed_s = HEALTH_SCALE_OUT_S;
