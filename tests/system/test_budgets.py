@@ -25,6 +25,7 @@ POOLS = {
     "shrinking": {"max": 20},
     "raced": {"max": 12},
     "zero": {"max": 4},
+    "single": {"max": 6},
 }
 
 
@@ -142,3 +143,11 @@ def test_member_that_is_starved_at_zero_is_reported(site):
     idle.wanted = 3
     idle.wait_problem("target_at_max", "is starved at 0 replicas by a budget")
     assert idle.writes() == []
+
+
+def test_problem_stays_the_same_when_the_budget_replaces_another_limit(site):
+    member = site.add("single")
+    member.start(4, wanted=10, max=4, labels={"pool": "single"})
+    capped = member.wait_problem("target_at_max", "is capped at its max")
+    member.put(max=20, labels={"pool": "single"})
+    assert member.wait_problem("target_at_max", "is starved at 6")["id"] == capped["id"]

@@ -109,7 +109,6 @@ check_starved(const struct object_check *s)
 		return;
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
-		.instance = STR("budget"),
 		/* Replicas take a tick to move from one member to another. */
 		.delay_s = is_inherited(s) ? 0 : 2 * s->tick_s,
 		.hold_s = HOLD_TICKS * s->tick_s,
