@@ -493,8 +493,6 @@ describe(name, entry) := sprintf("%s is %v%% with a target of %v%%", [replace(na
 
 else := sprintf("%s is %v per pod with a target of %v", [name, rounded(metric(name)), entry.average]) if entry.average
 
-else := sprintf("%s is %v, and keeps a replica for every %v", [name, rounded(metric(name)), entry.per_replica]) if entry.running
-
 else := sprintf("%s is %v with a target of %v per replica", [name, rounded(metric(name)), entry.per_replica]) if entry.per_replica
 
 else := sprintf("%s is %v with a target of %v", [name, rounded(metric(name)), entry.value])

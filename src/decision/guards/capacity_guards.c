@@ -192,14 +192,13 @@ describe_trial(const struct guard_ctx *g)
 {
 	const struct trial *t = &g->memory->trial;
 	bool grows = g->n > g->input->desired;
+	bool is_at_step = trial_is_running(t) && g->n == t->to;
 	const char *verdict = "is not judged yet";
 
-	if (trial_is_running(t) && grows && g->n == t->to)
-		return arena_printf(g->arena, "the trial allows only a step to %u", t->to);
 	if (!trial_is_running(t))
 		verdict = arena_printf(g->arena, "did not %s%s",
 		    t->metric[0] == '\0' ? "help" : "improve ", t->metric);
-	if (grows)
+	if (grows && !is_at_step)
 		return arena_printf(g->arena,
 		    "the size follows only the load, because the step to %u replicas %s", t->to,
 		    verdict);
