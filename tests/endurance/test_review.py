@@ -181,11 +181,19 @@ def test_orders_take_connections_from_the_mailing(history):
     assert history.size_at("eu/checkout", doubling + 60) > history.size_at("eu/checkout", doubling)
 
 
-def test_broken_replica_costs_no_capacity_and_at_most_one_step(history):
-    period = history.period("freeze")
-    before = history.size_at("us/web", period.begin)
-    for change in history.changes_of("us/web", period.begin, period.begin + 6 * 60):
-        assert before <= change.desired <= 2 * before, change.reason
+def test_broken_replica_gets_no_step_at_first(history):
+    """The manual withholds the step for three minutes, and the random load can add one replica."""
+    begin = history.period("freeze").begin
+    before = history.size_at("us/web", begin)
+    for change in history.changes_of("us/web", begin, begin + 3 * 60):
+        assert change.desired <= before + 1, change.reason
+
+
+def test_broken_replica_is_not_taken_for_a_falling_load(history):
+    begin = history.period("freeze").begin
+    before = history.size_at("us/web", begin)
+    for change in history.changes_of("us/web", begin + VISIT_S, begin + 6 * 60):
+        assert change.desired >= before, change.reason
 
 
 def test_cold_deployment_does_not_feed_itself(history):
