@@ -614,8 +614,7 @@ add_open_circuit(const struct object_check *s)
 		.delay_s = s->facts->opened && !committed ? PROBLEM_UNDECIDED : 0,
 		.is_overload = !is_blocked,
 		.summary = arena_printf(s->arena, "Calls to %s are %s in " STR_FMT, s->name,
-		    is_blocked ? "blocked" : "partly blocked",
-		    STR_ARG(s->object->group->region)),
+		    is_blocked ? "blocked" : "partly blocked", STR_ARG(s->object->group->region)),
 		.cause = cause.len == 0 ? "The policy opened the circuit." :
 					  arena_strndup(s->arena, cause.p, cause.len),
 		.remedy = s->facts->rules.texts[RULE_FACT_WINNER] != NULL ?
