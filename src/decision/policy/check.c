@@ -576,7 +576,7 @@ warn_of_circuit_rules(struct analysis *a, const char *package)
 		analysis_warn(a,
 		    (struct finding){ &rules.request_deny->loc,
 			"this `deny` rejects no call that the circuit admits; it only overrules an "
-			"`allow` for a rejected call (see `regent help circuit-breaking`)" });
+			"`allow` for a rejected call (see `regent help circuit-details`)" });
 	if (rules.allow_decides && !rules.can_deny && !rules.has_admit)
 		analysis_warn(a,
 		    (struct finding){ NULL,
