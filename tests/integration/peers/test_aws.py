@@ -179,7 +179,9 @@ def test_plugin_conforms(aws, name, create):
         *PATIENT_COMMAND,
         env=aws.env,
     )
-    assert status == 0 and not lines["skip"] and aws.size(resource) == 2, lines
+    assert status == 0 and aws.size(resource) == 2, lines
+    # CloudWatch has no counters of single replicas, and the plugin offers every other method.
+    assert lines["skip"] == ["cpu counters advance: the plugin has no method cpu_counters"]
 
 
 def test_invalid_or_missing_resource_spoils_no_other(aws, plugin, name):
