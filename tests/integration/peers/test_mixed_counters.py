@@ -7,6 +7,7 @@ import itertools
 import json
 import re
 import subprocess
+import tempfile
 import threading
 
 import pytest
@@ -135,9 +136,18 @@ def test_gunicorn_has_no_metrics_until_it_follows_the_guide(tmp_path):
             expected = {"metrics_lost", "agent_source_failing"}
             wait_until(lambda: site.mixed_problems() == expected, 300, site.mixed_problems)
             wait_until(lambda: site.rate("queried") is site.rate("scraped") is None, 60, "no rates")
-            report = " ".join(site.fleet.regent("doctor").out.split())
-            assert re.search(f"queried request_rate: the counters {CAUSE}.*{REMEDY}", report)
-            assert CAUSE in site.init(tmp_path / "before")
+
+            def doctor():
+                return " ".join(site.fleet.regent("doctor").out.split())
+
+            def init():
+                return site.init(tempfile.mkdtemp(dir=tmp_path))
+
+            # Each command queries the samples anew. After a gap in the scrapes, as on a busy
+            # machine, the counters must fall a few more times before they count as mixed again.
+            finding = f"queried request_rate: the counters {CAUSE}.*{REMEDY}"
+            wait_until(lambda: re.search(finding, doctor()), 120, doctor)
+            wait_until(lambda: CAUSE in init(), 120, init)
         with gunicorn(tmp_path, port, APP + shared, command):
 
             def rates():
