@@ -527,8 +527,8 @@ TEST(rule_that_feeds_on_its_own_result_fails_the_idle_period)
 		"needs.x := max([h.proposed | some h in input.history])",
 		"at_least.x := input.current_replicas",
 		"at_least.x := max([h.desired_replicas | some h in input.history])",
-		"at_least.x := min([data.rules.a.size + 1, input.spec.max])\n"
-		"size := input.current_replicas" };
+		("at_least.x := min([data.rules.a.size + 1, input.spec.max])\n"
+		 "size := input.current_replicas") };
 	struct setup setup = { ROW_TARGET, "rules.a", .rules = "# none", .spec = RATE_GOAL,
 		.input = "\"metrics\": {\"jobs\": 5, " CALLS "}" };
 
@@ -555,8 +555,8 @@ TEST(rule_with_another_cause_passes_the_idle_period)
 		"needs.x := input.current_replicas + 1 if input.metrics.free_workers < 2",
 		"needs.x := input.current_replicas - 1",
 		"needs.x := ceil(0.75 * input.current_replicas)",
-		"at_least.x := max([h.desired_replicas | some h in input.history; "
-		"time.parse_rfc3339_ns(input.time) - time.parse_rfc3339_ns(h.time) < 9e11])" };
+		("at_least.x := max([h.desired_replicas | some h in input.history; "
+		 "time.parse_rfc3339_ns(input.time) - time.parse_rfc3339_ns(h.time) < 9e11])") };
 	const struct setup setup = { ROW_TARGET, "rules.a", .rules = "# none", .spec = RATE_GOAL,
 		.input = "\"metrics\": {\"free_workers\": 9, " CALLS "}" };
 	struct fixture w;
