@@ -1,6 +1,7 @@
 """Tests budgets that several teams share, with real controllers, an agent and its plugin."""
 import concurrent.futures
 import json
+import re
 
 import pytest
 from harness.fleet import OK, REFUSED, run_regent, write
@@ -26,6 +27,7 @@ POOLS = {
     "raced": {"max": 12},
     "zero": {"max": 4},
     "single": {"max": 6},
+    "sale": {"max": 7},
 }
 
 
@@ -134,6 +136,18 @@ def test_dry_run_divides_a_smaller_budget(site):
     put_pools(site, POOLS | {"shrinking": {"max": 16}})
     for member in members:
         member.wait_decided(8)
+
+
+def test_dry_run_of_a_floor_shows_the_size_that_the_budget_allows(site, tmp_path):
+    member = start(site, "sale", "sale", 3)
+    member.wanted = 4
+    member.wait_decided(4)
+    write(str(tmp_path), "sale.rego", 'package rules.sale\n\nat_least["the sale"] := 15\n')
+    push = "bundle", "push", str(tmp_path), "--region", "eu", "--namespace", "sale"
+    table = site.fleet.regent(*push, "--dry-run").err
+    assert re.search(rf"{member.key} +4 +7\b", table), table
+    site.fleet.regent_json(*push, "--yes")
+    member.wait_decided(7)
 
 
 def test_member_that_is_starved_at_zero_is_reported(site):

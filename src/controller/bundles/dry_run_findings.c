@@ -51,6 +51,11 @@ struct budget_cut { /* What a change takes from a target through its budgets. */
 	uint32_t before, after;
 };
 
+struct budget_room { /* The most replicas that a target's budgets would allow. */
+	bool known;
+	uint32_t replicas;
+};
+
 struct finding {
 	const struct dry_run_object *object;
 	struct row_object_ref ref;
@@ -66,6 +71,7 @@ struct finding {
 	struct budget_claim claims[SIDES];
 	uint32_t size; /* of a target, before the change */
 	struct budget_cut cut;
+	struct budget_room room[SIDES];
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };
 
@@ -467,6 +473,14 @@ judge_member(struct comparison *run, struct finding *f, const struct budget_memb
 	judge_live(run, f, NULL);
 }
 
+static struct budget_room
+get_budget_room(const struct budget_member *member)
+{
+	if (member == NULL || member->claim.is_observed)
+		return (struct budget_room){ 0 };
+	return (struct budget_room){ true, budget_member_room(member) };
+}
+
 /* Divides the budgets on both sides among `n` findings that have the same versions. */
 static void
 divide_budgets(struct comparison *run, struct finding *findings, size_t n)
@@ -482,9 +496,14 @@ divide_budgets(struct comparison *run, struct finding *findings, size_t n)
 			    &findings[i].claims[side]);
 		budget_division_run(&division);
 	}
-	for (size_t i = 0; i < n; i++)
-		if (members[AFTER][i] != NULL && !findings[i].object->is_unchanged)
-			judge_member(run, &findings[i], members[BEFORE][i], members[AFTER][i]);
+	for (size_t i = 0; i < n; i++) {
+		struct finding *f = &findings[i];
+
+		if (members[AFTER][i] != NULL && !f->object->is_unchanged)
+			judge_member(run, f, members[BEFORE][i], members[AFTER][i]);
+		for (int side = 0; side < SIDES; side++)
+			f->room[side] = get_budget_room(members[side][i]);
+	}
 	arena_reset(run->scratch);
 }
 
@@ -753,10 +772,11 @@ errors_text(const struct comparison *run)
 	return buf_cstr(&text);
 }
 
-/* The text borrows nothing from `d`, which moves whenever the findings are sorted. */
+/* The text borrows nothing from `f`, which moves whenever the findings are sorted. */
 static const char *
-result_text(struct arena *arena, const struct difference *d, int side)
+result_text(struct arena *arena, const struct finding *f, int side)
 {
+	const struct difference *d = &f->difference;
 	uint32_t n = d->results[side];
 	/* Without calls, a circuit has no default verdict, but a rule can still match. */
 	bool is_idle_circuit = d->kind == ROW_CIRCUIT && d->failures[side] == TICK_UNDEFINED;
@@ -765,7 +785,8 @@ result_text(struct arena *arena, const struct difference *d, int side)
 		return side == AFTER ? arena_strdup(arena, d->error) :
 				       tick_failure_name(d->failures[side]);
 	if (d->kind == ROW_TARGET)
-		return arena_printf(arena, "%u", n);
+		return arena_printf(arena, "%u",
+		    f->room[side].known ? MIN(n, f->room[side].replicas) : n);
 	return n == 0 ? "closed" :
 	    n == 100  ? "open" :
 			arena_printf(arena, "%u%% admitted", 100 - n);
@@ -787,10 +808,8 @@ findings_value(const struct comparison *run)
 		if (listed < LISTED_MAX)
 			rows[listed++] = wire_object(arena,
 			    WIRE_FIELDS(dry_run_difference, .key = value_string(f->ref.key),
-				.current = value_string_c(result_text(arena, &f->difference,
-				    BEFORE)),
-				.candidate = value_string_c(result_text(arena, &f->difference,
-				    AFTER)),
+				.current = value_string_c(result_text(arena, f, BEFORE)),
+				.candidate = value_string_c(result_text(arena, f, AFTER)),
 				.finding = wire_text_c(f->text)));
 	}
 	return wire_object(arena,
@@ -841,8 +860,8 @@ describe_effect(struct arena *arena, const struct finding *f)
 {
 	if (f->text != NULL)
 		return f->text;
-	return arena_printf(arena, "%s -> %s", result_text(arena, &f->difference, BEFORE),
-	    result_text(arena, &f->difference, AFTER));
+	return arena_printf(arena, "%s -> %s", result_text(arena, f, BEFORE),
+	    result_text(arena, f, AFTER));
 }
 
 /* Leaves `f` with the milder of its verdicts with and without the inner layers. */

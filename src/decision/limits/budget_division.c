@@ -295,6 +295,13 @@ run_round(const struct budget_division *division)
 	return has_unused_share;
 }
 
+/* Returns the replicas of a member that fit beside all entitlements. An overdraft is negative. */
+static double
+unentitled_replicas(const struct budget_share *s)
+{
+	return floor((s->budget->max - s->budget->entitled) / weight(s));
+}
+
 /* Raises an entitlement toward `goal`, as far as all budgets of the member have room. */
 static void
 top_up(struct budget_member *m, uint32_t goal)
@@ -303,7 +310,7 @@ top_up(struct budget_member *m, uint32_t goal)
 
 	for (size_t i = 0; more > 0 && i < m->claim.n_memberships; i++) {
 		const struct budget_share *s = &m->shares[i];
-		double room = floor((s->budget->max - s->budget->entitled) / weight(s));
+		double room = unentitled_replicas(s);
 
 		if (room < more && m->entitled >= s->membership->floor)
 			m->limiting = i;
@@ -314,6 +321,16 @@ top_up(struct budget_member *m, uint32_t goal)
 	m->entitled += (uint32_t)more;
 	for (size_t i = 0; i < m->claim.n_memberships; i++)
 		m->shares[i].budget->entitled += more * weight(&m->shares[i]);
+}
+
+uint32_t
+budget_member_room(const struct budget_member *member)
+{
+	double more = UINT32_MAX - member->entitled;
+
+	for (size_t i = 0; i < member->claim.n_memberships; i++)
+		more = MIN(more, unentitled_replicas(&member->shares[i]));
+	return member->entitled + (uint32_t)MAX(more, 0);
 }
 
 /* Hands out the room that members of several budgets have left, first to existing replicas. */

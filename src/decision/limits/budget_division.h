@@ -71,6 +71,10 @@ struct budget_member *budget_division_add(struct budget_division *division, stru
 /* Sets the results in all members, in O(n log n) time. Call it only once. */
 void budget_division_run(struct budget_division *division);
 
+/* Returns the entitlement of a member after the division, plus the further replicas for which all
+ * of its budgets have room. */
+uint32_t budget_member_room(const struct budget_member *member);
+
 /* Returns an amount in BUDGET_UNIT as a number in the user's unit. */
 static inline double
 budget_amount(double units)
