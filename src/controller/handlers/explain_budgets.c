@@ -96,7 +96,8 @@ write_own_part(const struct budget_share *own, struct buf *text)
 	    amount_of(own, claim->held), amount_of(own, 1),
 	    (long long)own->membership->terms.priority);
 	if (own->member->entitled != claim->held)
-		buf_printf(text, " Its share is %.15g.", amount_of(own, own->member->entitled));
+		buf_printf(text, " Once the replicas have moved, it will use %.15g.",
+		    amount_of(own, own->member->entitled));
 }
 
 static void

@@ -331,7 +331,9 @@ find_overruler(const struct target_ctx *d, const struct rule_match *match,
 	const struct rule_match *floor = rule_results_highest(&d->rules, RULE_AT_LEAST);
 	const char *gap;
 
-	if (match->kind != RULE_AT_MOST || d->in.override != NULL)
+	if (d->in.override != NULL)
+		return arena_printf(d->object.arena, "an override (%s)", d->in.override);
+	if (match->kind != RULE_AT_MOST)
 		return decision->limit_reason;
 	if (decision->desired == d->in.min)
 		return d->in.min_reason != NULL ? d->in.min_reason : "the minimum";
