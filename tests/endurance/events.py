@@ -173,11 +173,8 @@ class Event:
 
 
 def outage(function, region):
-    effects = (
-        f"circuit_open {region}/circuit/checkout",
-        f"high_error_rate {region}/checkout",
-        f"high_error_rate {region}/web",
-    )
+    """The team shop gets one incident for the outage of another team's service."""
+    effects = f"circuit_open {region}/circuit/checkout", f"callee_in_trouble {region}/web"
     return Event(function, (region,), 5, f"circuit_open {region}/circuit/payments", effects)
 
 

@@ -33,6 +33,9 @@ UTILIZATION, TOLERANCE, STABILIZATION_S = 0.7, 1.1, 120
 # The warnings and errors that the daemons may log, by period.
 CIRCUIT_LINES = "circuit changed|local breaker opened"
 COMPLAINTS = {
+    # After both releases, the circuit of checkout may shed load until new replicas are ready.
+    "slower_release": "circuit changed.*eu/orders/circuit/checkout",
+    "bad_rule": "circuit changed.*eu/orders/circuit/checkout",
     "refusing_dependency": CIRCUIT_LINES,
     # A probe that hung until the repair looks like a call that waited in a queue.
     "hanging_dependency": CIRCUIT_LINES + "|concurrency limit started",
