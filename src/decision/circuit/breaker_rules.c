@@ -442,7 +442,7 @@ breaker_rules_prepare(struct breaker_rules *rules, const struct breaker *breaker
 		if (in->rule.vote == NULL && breaker_rules_ignore_calls(rules))
 			rules->n_levels = 0;
 	}
-	in->rule.ignores_calls = breaker_rules_ignore_calls(rules) &&
+	in->rule.ignores_calls = rules->trip != NULL && breaker_rules_ignore_calls(rules) &&
 	    definition_trips(&rules->results, rules->trip->rule);
 }
 
