@@ -195,3 +195,25 @@ budget_conflict_find(const struct budget_edit *edit, const struct budget_peers *
 	map_fini(&members);
 	return conflict;
 }
+
+const char *
+budget_max_conflict_find(struct arena *arena, const struct budget_member *before,
+    const struct budget_member *after)
+{
+	for (size_t i = 0; before != NULL && i < before->claim.n_memberships; i++)
+		if (before->shares[i].budget->max != before->shares[i].budget->highest_max)
+			return NULL;
+	for (size_t i = 0; i < after->claim.n_memberships; i++) {
+		const struct budget_share *share = &after->shares[i];
+
+		if ((double)share->membership->terms.max < share->budget->highest_max &&
+		    share->membership->source == ROW_TERMS_CURRENT)
+			return arena_printf(arena,
+			    "the max of the budget %s must not depend on the target, but is "
+			    "%.15g for this one and %.15g for another",
+			    budget_text(arena, NULL, share->membership),
+			    budget_amount((double)share->membership->terms.max),
+			    budget_amount(share->budget->highest_max));
+	}
+	return NULL;
+}

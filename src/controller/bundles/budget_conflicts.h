@@ -47,3 +47,8 @@ bool budget_edit_takes_room(const struct budget_edit *edit);
  * names another member only if the user has the role. */
 const char *budget_conflict_find(const struct budget_edit *edit, const struct budget_peers *peers,
     struct arena *arena);
+
+/* Returns one line, in `arena`, about a budget whose members give different maximums only after a
+ * change, or NULL. `before` is NULL if the target was in no budget. */
+const char *budget_max_conflict_find(struct arena *arena, const struct budget_member *before,
+    const struct budget_member *after);

@@ -7,6 +7,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "controller/bundles/budget_conflicts.h"
 #include "controller/bundles/internal.h"
 #include "controller/bundles/rule_errors.h"
 #include "controller/replica/eval_inputs.h"
@@ -433,29 +434,6 @@ compare_live(struct comparison *run, struct finding *f)
 
 /* Budgets */
 
-/* Returns the fault of a budget whose members give different maximums only after the change. */
-static const char *
-find_new_budget_conflict(struct arena *arena, const struct budget_member *before,
-    const struct budget_member *after)
-{
-	for (size_t i = 0; before != NULL && i < before->claim.n_memberships; i++)
-		if (before->shares[i].budget->max != before->shares[i].budget->highest_max)
-			return NULL;
-	for (size_t i = 0; i < after->claim.n_memberships; i++) {
-		const struct budget_share *share = &after->shares[i];
-
-		if ((double)share->membership->terms.max < share->budget->highest_max &&
-		    share->membership->source == ROW_TERMS_CURRENT)
-			return arena_printf(arena,
-			    "the max of the budget %s must not depend on the target, but is "
-			    "%.15g for this one and %.15g for another",
-			    budget_text(arena, NULL, share->membership),
-			    budget_amount((double)share->membership->terms.max),
-			    budget_amount(share->budget->highest_max));
-	}
-	return NULL;
-}
-
 /* Judges a target again with its entitlements. `before` is NULL if it was in no budget. */
 static void
 judge_member(struct comparison *run, struct finding *f, const struct budget_member *before,
@@ -464,7 +442,7 @@ judge_member(struct comparison *run, struct finding *f, const struct budget_memb
 	uint32_t size = before == NULL ? f->size : MIN(f->size, before->entitled);
 
 	if (f->text == NULL)
-		f->text = find_new_budget_conflict(run->arena, before, after);
+		f->text = budget_max_conflict_find(run->arena, before, after);
 	if (after->entitled < size && !after->claim.is_observed) {
 		f->cut = (struct budget_cut){ true, size, after->entitled };
 		record_cut(&f->difference, size, after->entitled);
