@@ -167,8 +167,9 @@ class Shop:
         """Replaces the workers of checkout with a new version, one replica every five seconds."""
         self.write_release(node, **release)
         # At SIGHUP, gunicorn replaces its worker gracefully. It is the older process on its port.
+        # A scale-in may have stopped a replica before its turn.
         script = """for address in $(pgrep -af 'gunicor[n].*checkout$' | grep -o '127[0-9.:]*' | sort -u)
-            do kill -HUP $(pgrep -of "^python3.*$address") && sleep 5; done"""
+            do if pid=$(pgrep -of "^python3.*$address"); then kill -HUP $pid; sleep 5; fi; done"""
         self.hosts.ssh(node, script)
 
     def set_freeze(self, is_active):
