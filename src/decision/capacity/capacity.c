@@ -230,7 +230,10 @@ measure_limit(const struct capacity *c, const struct observation *o,
 	    follows_scale_in && (record->worst == SYMPTOM_STALLED_SCRAPES || !record->has_waited));
 	uint32_t healthy_size = was_hidden ? o->size : record->cause.undo_size;
 	bool is_single_stall = !was_hidden && summary->symptom_steps <= observation_span(o);
-	bool was_cured = o->size > record->size && c->symptom < record->worst;
+	/* More replicas dilute the failures of a broken one, until a step no longer helps. Had the
+	 * replicas refused their excess instead, the failures would have ended. */
+	bool was_diluted = !record->has_waited && !follows_scale_in && trial_has_failed(&s->trial);
+	bool was_cured = o->size > record->size && c->symptom < record->worst && !was_diluted;
 	/* The policy asks for more replicas at that load anyway, and they only came late. */
 	bool was_above_plan = (plan > 0 && failed_load > s->tolerance * plan) ||
 	    s->goal_replicas * rate > s->tolerance * size * o->demand;

@@ -166,3 +166,14 @@ def test_cold_replicas_leave_no_limit_behind(tmp_path, seed):
     cold = {"warm_up": "60s", "cold_capacity": 0.2, "startup": "20s", "round_robin": 1}
     run = Run(tmp_path, event(-1800, -1740, surge=1), **cold, seed=seed)
     assert max(d["after"] for d in run.decisions) > 1.5 * SIZE and run.sizes[-1] <= SIZE + 1
+
+
+@pytest.mark.parametrize("seed", range(6, 14))
+def test_broken_replica_leaves_no_limit_behind(tmp_path, seed):
+    """Retries make the four replicas look full, and the load rises a little meanwhile."""
+    service = {"load": 16, "call_duration": "530ms", "instances": 4, "tries": 3, "timeout": "2s"}
+    target = {**TARGET, "min": 4, "slo": {"p99_latency": "2s"}}
+    events = event(0, load=1.3, ramp="3m"), event(0, 480, fails=1, instance=1)
+    run = Run(tmp_path, *events, **HAPROXY, **service, startup="3s", target=target, seed=seed)
+    assert max(run.sizes) >= 8
+    assert not [d["reason"] for d in run.decisions if "measured limit" in d["reason"]]
