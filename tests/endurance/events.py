@@ -108,7 +108,7 @@ def freeze(run):
 
 
 def bad_rule(run):
-    """An approved rule of the company leaves us too few replicas, and is rolled back."""
+    """An approved rule of the company leaves too few replicas in us, and is rolled back."""
     rule = f'at_most["the savings"] := {BAD_CEILING} if input.region == "us"'
     run.note(run.shop.push_rules("*", RULES["*"] | {"savings": rule}, "--approve 'to save money'"))
     yield 4
@@ -185,6 +185,7 @@ Period = collections.namedtuple("Period", "minutes events")
 
 # Where a scale-out ends the harm, it gets the two minutes that the guide to notifications allows.
 # A release gets one more, because it takes some time itself.
+# The load of full_budget doubles in minute 3, and the broken replica is repaired in minute 6.
 PERIODS = {
     events[0].function.__name__: Period(minutes, events)
     for minutes, *events in (
