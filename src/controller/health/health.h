@@ -41,6 +41,7 @@ struct problem {
 	int64_t listed_s; /* how long it has been listed in all, if it keeps returning */
 	int64_t until_s; /* when an override ends, or 0 */
 	bool is_overload; /* A scale-out may end it, although its type usually needs a person. */
+	bool is_fading; /* Its cause has ended, but the metrics still show the effects. */
 	const char *label; /* static; defaults to that of the type */
 	const char *summary, *cause, *remedy, *command; /* never NULL */
 	/* If set, a user who cannot read `cause_region` gets this cause instead. */

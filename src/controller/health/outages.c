@@ -43,6 +43,7 @@ struct outage { /* of one service, as one namespace sees it */
 	struct problem *open_circuit;
 	struct str circuit; /* its key, which outlives the scan */
 	bool hides_problem, hides_caller;
+	bool is_current; /* A caller still waits, or the service itself has a problem. */
 };
 
 struct grouping {
@@ -254,6 +255,7 @@ find_outages(struct grouping *g)
 		wait->outage = get_outage(g,
 		    is_same_namespace(last->caller, last->callee) ? last->callee : last->caller,
 		    last->callee, last->began_s);
+		wait->outage->is_current |= wait->is_current;
 		avec_push(g->scan->arena, &wait->outage->callers,
 		    region_key_object_name(wait->caller));
 		service_put(&g->by_caller, find_service(g, wait->caller, wait->caller),
@@ -317,6 +319,7 @@ hide(struct grouping *g, const struct problem *problem)
 	if (outage == NULL || is_older(problem, outage->began_s))
 		return false;
 	outage->hides_problem = true;
+	outage->is_current |= own != NULL;
 	if (own != NULL && (own->own[index] == NULL || str_eq(problem->key, own->cause)))
 		own->own[index] = arena_memdup(g->scan->arena, problem, sizeof(*problem));
 	return true;
@@ -377,6 +380,7 @@ add_problem(struct health_scan *scan, struct outage *outage)
 		.instance = is_local ? STR("") : outage->cause,
 		.label = is_local ? NULL : OUTAGE_CALLER_LABEL,
 		.since_s = outage->since_s,
+		.is_fading = !outage->is_current,
 		.summary = arena_printf(arena, STR_FMT " is in trouble%s",
 		    STR_ARG(is_local ? region_key_object_name(outage->cause) : outage->cause),
 		    n == 0 ?

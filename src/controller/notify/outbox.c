@@ -147,7 +147,7 @@ is_responsible(const struct outbox_input *input, const struct problem *problem)
 	/* The others may need a while to reach a member that has restarted at a new address. */
 	if (problem->type == PROBLEM_NO_LEADER)
 		return age_s >= (input->has_seen_leader ? OUTBOX_NO_LEADER_S : HEALTH_TRANSIENT_S);
-	return input->is_leader && MAX(age_s, problem->listed_s) >= wait_s;
+	return input->is_leader && !problem->is_fading && MAX(age_s, problem->listed_s) >= wait_s;
 }
 
 /* Starts and ends */

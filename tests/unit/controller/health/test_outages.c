@@ -274,6 +274,20 @@ TEST(callee_without_a_problem_is_named_for_as_long_as_it_is_slower)
 	assert_string_equal(after(1), "high_error_rate:" SHOP "web");
 }
 
+TEST(outage_that_has_ended_starts_no_incident)
+{
+	set_failing(WEB, CART, true);
+	set_waiting(WEB, CATALOG, true);
+	assert_string_equal(after(120), OUTAGE);
+	set_waiting(WEB, CATALOG, false); /* The callers' metrics still show the bad calls. */
+	assert_string_equal(after(70), OUTAGE);
+	assert_string_equal(messages, "");
+
+	set_waiting(WEB, CATALOG, true);
+	IGNORE_RESULT(after(2));
+	assert_string_equal(messages, "+" OUTAGE);
+}
+
 TEST(wait_that_harms_nobody_is_no_problem)
 {
 	set_waiting(WEB, CATALOG, true);
