@@ -56,9 +56,9 @@ decisions_histories() {
 }
 
 # Measures a tick without its policy, and an idle fleet, in time and in calibration
-# loops (tests/bench/common/calibration_loop.h). On a busy machine, target_guards stayed between
-# 0.7 and 1.1 loops while its time varied from 6 to 15 us; idle_10000 took 2,700 to
-# 4,200 loops. Another processor needed 1.3 and 6,000 loops.
+# loops (tests/bench/common/calibration_loop.h), which vary far less than the time on a busy
+# machine. The slowest processor that was tried needs 1.5 loops for target_guards and 8,200 for
+# idle_10000. The latter is 48 ms in each tick of 10 s, or half a percent of a core.
 decisions_ticks() {
 	measure_ticks
 	row decisions target_guards "$(median pipeline.regent target_guards)" us
@@ -66,5 +66,5 @@ decisions_ticks() {
 		"$(median pipeline.regent target_guards.loops)" loops '<=' 1.7
 	row decisions idle_10000 "$(median pipeline.regent idle_10000)" ms
 	row decisions idle_10000.loops \
-		"$(median pipeline.regent idle_10000.loops)" loops '<=' 7500 6000
+		"$(median pipeline.regent idle_10000.loops)" loops '<=' 10000 6000
 }
