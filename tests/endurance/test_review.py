@@ -27,6 +27,8 @@ from shop import (
 WEB_WORK_S, PAYMENT_S = 0.3, 0.05
 # A visit that begins this long before an event can still meet it, in three tries of five seconds.
 VISIT_S = 15
+# Regent counts a duration in whole ticks, so it can end up to one tick early.
+TICK_S = 10
 # These are from the guide "Scaling to an SLO".
 UTILIZATION, TOLERANCE, STABILIZATION_S = 0.7, 1.1, 120
 
@@ -188,7 +190,7 @@ def test_broken_replica_gets_no_step_at_first(history):
     """The manual withholds the step for three minutes, and the random load can add one replica."""
     begin = history.period("freeze").begin
     before = history.size_at("us/web", begin)
-    for change in history.changes_of("us/web", begin, begin + 3 * 60):
+    for change in history.changes_of("us/web", begin, begin + 3 * 60 - TICK_S):
         assert change.desired <= before + 1, change.reason
 
 
