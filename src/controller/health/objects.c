@@ -595,7 +595,7 @@ add_open_circuit(const struct object_check *s)
 	struct row_circuit circuit;
 	struct row_status status;
 	struct str cause;
-	bool committed, is_blocked;
+	bool committed, is_blocked, is_load_ruled_out;
 
 	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
 	    s->arena, &row, NULL));
@@ -607,12 +607,14 @@ add_open_circuit(const struct object_check *s)
 	cause = committed && status.incident.cause.len != 0 ? status.incident.cause :
 							      circuit.reason;
 	is_blocked = s->step->state == ROW_OPEN || status.probing;
+	/* A trial has shown that limits do not help, and at least half of the calls still fail. */
+	is_load_ruled_out = str_eq_c(status.limited_by, "no_help");
 	/* The start, the summary and the cause stay the same across probes and leaders. */
 	object_problem_add(s,
 	    (struct problem){ .type = PROBLEM_CIRCUIT_OPEN,
 		.since_s = committed ? status.incident.start / NS_PER_S : 0,
 		.delay_s = s->facts->opened && !committed ? PROBLEM_UNDECIDED : 0,
-		.is_overload = !is_blocked,
+		.is_overload = !is_blocked && !is_load_ruled_out,
 		.summary = arena_printf(s->arena, "Calls to %s are %s in " STR_FMT, s->name,
 		    is_blocked ? "blocked" : "partly blocked", STR_ARG(s->object->group->region)),
 		.cause = cause.len == 0 ? "The policy opened the circuit." :

@@ -972,6 +972,30 @@ TEST(tripping_circuit_is_one_problem_until_it_is_forced)
 	assert_false(report_has("circuit_open"));
 }
 
+/* Commits a half-open circuit with this status. Returns true if its problem is an overload. */
+static bool
+is_overload_with(const char *status)
+{
+	does(m.f, STATE_DECIDE,
+	    json(m.f,
+		"{\"rows\":[{\"kind\":\"circuit\",\"key\":\"" PAY "\",\"revision\":%llu,"
+		"\"activation\":0,\"version\":0,\"tick\":%lld,"
+		"\"circuit\":{\"state\":\"half_open\"},\"reason\":\"r\",\"status\":%s}]}",
+		(unsigned long long)number_of(m.f, STATE_TABLE_CIRCUIT, PAY, "revision"),
+		(long long)clock_wall_ns(), status));
+	circuit.state = ROW_HALF_OPEN;
+	assert_string_equal(after(2), "circuit_open");
+	return health_problems(m.health).items[0].is_overload;
+}
+
+TEST(circuit_waits_for_a_scale_out_only_while_load_may_be_the_cause)
+{
+	does(m.f, STATE_PUT_CIRCUIT,
+	    json(m.f, "{\"key\":\"" PAY "\",\"spec\":{\"service\":\"p\"}}"));
+	assert_true(is_overload_with("{}"));
+	assert_false(is_overload_with("{\"limited_by\":\"no_help\"}"));
+}
+
 TEST(agent_cannot_forge_ids_or_lines)
 {
 	const struct wire_report report = { .region = STR("eu"),
