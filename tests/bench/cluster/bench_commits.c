@@ -10,8 +10,8 @@
  * not either.
  *
  * A put counts when its response arrives, which is after the LMDB commit. The
- * output is rate PER_SECOND, p50 MS and p99 MS. Any error response ends the
- * run. */
+ * output is rate PER_SECOND, p50 MS, p95 MS and p99 MS. Any error response
+ * ends the run. */
 #include <poll.h>
 #include <stdlib.h>
 

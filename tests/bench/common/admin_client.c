@@ -125,7 +125,7 @@ compare_int64(const void *a, const void *b)
 void
 bench_print_percentiles(const char *prefix, int64_t *ns, size_t n)
 {
-	static const size_t percents[] = { 50, 99 };
+	static const size_t percents[] = { 50, 95, 99 };
 
 	qsort(ns, n, sizeof(*ns), compare_int64);
 	for (size_t i = 0; i < ARRAY_LEN(percents); i++)

@@ -43,6 +43,6 @@ void bench_conn_consume(struct bench_conn *conn, size_t len);
  * ID, or 0 for the welcome message. */
 MUST_CHECK bool bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id);
 
-/* Sorts the `n` latencies and prints their p50 and p99 in milliseconds, as
+/* Sorts the `n` latencies and prints their p50, p95 and p99 in milliseconds, as
  * `NAME VALUE` lines. */
 void bench_print_percentiles(const char *prefix, int64_t *ns, size_t n);

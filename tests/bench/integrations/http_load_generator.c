@@ -6,7 +6,7 @@
  * if BODY is given. Each connection has one request outstanding. RATE is in
  * requests per second, and 0 means unlimited. Latency counts from a request's
  * scheduled time, which avoids coordinated omission. The output is requests N,
- * rate PER_SECOND, p50 MS and p99 MS. Any status other than 200 ends the run.
+ * rate PER_SECOND, p50 MS, p95 MS and p99 MS. Any status other than 200 ends the run.
  *
  * Several ports are loaded for SECONDS each, in short alternating turns, so
  * that machine noise affects them equally. Their output lines start with their

@@ -5,7 +5,7 @@
 //
 // PKI is a directory with ca.pem, cert.pem and key.pem for mutual TLS. Each client
 // writes 256-byte values to its own key at the leader, with one put outstanding. Eight
-// clients share a connection. The output is rate PER_SECOND, p50 MS and p99 MS.
+// clients share a connection. The output is rate PER_SECOND, p50 MS, p95 MS and p99 MS.
 package main
 
 import (
@@ -147,7 +147,7 @@ func measure(endpoints []string, clients int, duration time.Duration) error {
 	}
 	slices.Sort(latencies)
 	fmt.Printf("rate %.0f\n", float64(len(latencies))/duration.Seconds())
-	for _, percent := range []int{50, 99} {
+	for _, percent := range []int{50, 95, 99} {
 		at := latencies[(len(latencies)-1)*percent/100]
 		fmt.Printf("p%d %.3f\n", percent, float64(at.Nanoseconds())/1e6)
 	}
