@@ -55,7 +55,7 @@ struct reading { /* The means of the newest steps. */
 	double call_s; /* The mean time of a successful call; 0 = unknown. */
 	double calls; /* The number behind the means. */
 	double size; /* The mean of the replicas that served them. */
-	uint32_t smallest_size;
+	uint32_t smallest_size; /* Steps without replicas served no calls, and do not count. */
 };
 
 struct observation {

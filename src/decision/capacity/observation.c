@@ -157,8 +157,11 @@ read_sizes(const struct observation *o, struct reading *r)
 
 	r->smallest_size = o->size;
 	for (unsigned age = 0; age <= n; age++) {
-		r->size += (double)record_at(o, age)->size / (n + 1);
-		r->smallest_size = MIN(r->smallest_size, record_at(o, age)->size);
+		uint32_t size = record_at(o, age)->size;
+
+		r->size += (double)size / (n + 1);
+		if (size != 0)
+			r->smallest_size = MIN(r->smallest_size, size);
 	}
 	r->size = MAX(r->size, 1);
 }

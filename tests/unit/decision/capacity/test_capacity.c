@@ -79,6 +79,32 @@ TEST(load_within_the_stated_tolerance_is_no_symptom)
 	assert_int_equal(symptom_near_limit(1.5), SYMPTOM_NONE);
 }
 
+/* Returns the report for three replicas that are overloaded from their start, after the target has
+ * had none for `empty_steps`. */
+static struct capacity_report
+overload_of_first_replicas(int empty_steps)
+{
+	struct target t = { .sample = healthy(4).sample };
+
+	t.sample.completed = 0;
+	t.sample.range_s = 0;
+	resize(&t, 0);
+	run(&t, empty_steps);
+	resize(&t, 3);
+	t.sample.completed = 24;
+	t.sample.latency_s = 2;
+	t.sample.slow_share = 0.5;
+	run(&t, 3);
+	return t.report;
+}
+
+TEST(first_replicas_that_are_overloaded_at_once_give_the_time_of_a_call)
+{
+	for (int empty_steps = 0; empty_steps <= MINUTE; empty_steps++)
+		assert_float_equal(overload_of_first_replicas(empty_steps).call_s, 3 * 4 / 24.0,
+		    0.01);
+}
+
 TEST(proven_load_needs_no_steps)
 {
 	struct target t = healthy(4);
