@@ -481,6 +481,21 @@ expect_outcome(enum err code, const char *text)
 		fail_msg("\"" STR_FMT "\" does not contain \"%s\"", STR_ARG(m.response.text), text);
 }
 
+/* Returns true if the health report that the test client gets contains `text`. */
+static inline bool
+report_has(const char *text)
+{
+	struct buf out = { 0 };
+	bool found;
+
+	send_command("{\"cmd\":\"health\"}", STR(""));
+	expect_outcome(OK, NULL);
+	value_to_json(m.response.result, JSON_COMPACT, &out);
+	found = strstr(buf_cstr(&out), text) != NULL;
+	buf_fini(&out);
+	return found;
+}
+
 /* Keeps a component that lives until the process exits reachable for
  * LeakSanitizer. */
 static inline void *

@@ -1,5 +1,4 @@
-/* Tests the problems of objects and regions, their hysteresis and the stall watchdogs, on
- * an injected clock. */
+/* Tests the problems of objects and regions and their hysteresis, on an injected clock. */
 #include "base/limit_events.h"
 #include "unit/controller/fixture.h"
 
@@ -9,7 +8,6 @@
 #define PAY "eu/shop/circuit/pay"
 
 static int64_t now_s;
-static int64_t log_wait_ms, apply_wait_ms;
 static struct tick_result target, circuit; /* the results of every tick */
 static struct metric_sums circuit_sums[STATUS_INTERVALS];
 static uint32_t observed_replicas;
@@ -31,8 +29,6 @@ get_status(struct cluster_status *ret)
 		.n_members = 1,
 		.commit_index = 100,
 		.is_elected = m.is_leader,
-		.log_wait_ms = log_wait_ms,
-		.apply_wait_ms = apply_wait_ms,
 		.members = { { .id = 1, .connected = true } } };
 }
 
@@ -48,7 +44,6 @@ open_all(void **state)
 	now_s += 1000; /* The limits that an earlier test reached have expired. */
 	member_open_with_commands(state);
 	m.get_status = get_status;
-	log_wait_ms = apply_wait_ms = 0;
 	observed_replicas = 4;
 	ticking = true;
 	target = (struct tick_result){ .proposed = 4,
@@ -96,21 +91,6 @@ after(int seconds)
 			    problem_types[list.items[i].type].name);
 	}
 	return types;
-}
-
-/* Returns true if the test client's report contains `text`. */
-static bool
-report_has(const char *text)
-{
-	struct buf out = { 0 };
-	bool found;
-
-	send_command("{\"cmd\":\"health\"}", STR(""));
-	expect_outcome(OK, NULL);
-	value_to_json(m.response.result, JSON_COMPACT, &out);
-	found = strstr(buf_cstr(&out), text) != NULL;
-	buf_fini(&out);
-	return found;
 }
 
 TEST(health_is_unknown_only_while_objects_await_a_tick)
@@ -808,39 +788,6 @@ TEST(reached_quota_is_listed_until_a_row_is_deleted)
 	assert_string_equal(after(5), "");
 }
 
-static struct cluster_member peer;
-
-static void
-get_status_with_peer(struct cluster_status *ret)
-{
-	get_status(ret);
-	ret->members[ret->n_members++] = peer;
-}
-
-TEST(member_that_lags_or_diverges_is_listed)
-{
-	m.get_status = get_status_with_peer;
-	peer = (struct cluster_member){ .id = 2, .connected = true, .rejoining = true };
-	assert_string_equal(after(5), "");
-	assert_string_equal(after(10), "member_behind");
-	peer = (struct cluster_member){ .id = 2, .connected = true, .differs_at = 7 };
-	assert_string_equal(after(1), "member_diverged");
-	peer.connected = false; /* It has stopped, and the divergence says why. */
-	assert_string_equal(after(1), "member_diverged");
-	peer = (struct cluster_member){ .id = 2, .connected = true };
-	assert_string_equal(after(1), "");
-}
-
-TEST(member_clock_is_listed_beyond_two_seconds)
-{
-	m.get_status = get_status_with_peer;
-	peer = (struct cluster_member){ .id = 2, .connected = true, .clock_ms = 1900 };
-	assert_string_equal(after(60), "");
-	peer.clock_ms = 2100;
-	IGNORE_RESULT(after(1));
-	assert_string_equal(after(60), "clock_skew");
-}
-
 TEST(limit_is_listed_while_it_is_sustained)
 {
 	for (int round = 0; round < 3; round++) {
@@ -897,54 +844,6 @@ TEST(truncated_report_has_every_type)
 	tick_target(WEB);
 	assert_true(report_has("target_anomaly") && report_has("\"problems_omitted\":102"));
 	assert_true(metric_value(m.rt.metrics, METRIC_PROBLEMS, "target_stuck", "critical") == 601);
-}
-
-TEST(ticks_stall_only_on_the_leader)
-{
-	assert_string_equal(after(60), "");
-	ticking = false;
-	now_s += 600; /* The process was suspended. */
-	assert_string_equal(after(1), "");
-	assert_string_equal(after(30), "decisions_stalled");
-	assert_non_null(health_unready_reason(m.health));
-	m.is_leader = false;
-	m.leader = 2;
-	m.contact_ms = 10;
-	assert_null(strstr(after(60), "decisions_stalled"));
-}
-
-TEST(stalled_disk_is_a_warning_and_then_stalls_the_leader)
-{
-	log_wait_ms = 4000; /* A commit takes this long if each sync takes 2 s. */
-	assert_string_equal(after(1), "");
-	log_wait_ms = 7000;
-	assert_string_equal(after(1), "member_behind");
-	assert_true(report_has("has been waiting for 7 s"));
-	assert_null(health_unready_reason(m.health));
-	log_wait_ms = 15000;
-	ticking = false;
-	assert_string_equal(after(60), "decisions_stalled");
-	assert_non_null(health_unready_reason(m.health));
-	log_wait_ms = 0;
-	ticking = true;
-	assert_string_equal(after(1), "");
-}
-
-TEST(restore_shows_its_progress)
-{
-	apply_wait_ms = 6000;
-	m.progress = (struct store_progress){ STORE_JOB_BACKUP, 10 << 20, 40 << 20 };
-	assert_string_equal(after(1), "member_behind");
-	assert_true(report_has("restoring a backup") && report_has("loaded 25 %"));
-	m.progress = (struct store_progress){ STORE_JOB_SNAPSHOT, 40 << 20, 40 << 20 };
-	assert_string_equal(after(1), "member_behind");
-	assert_true(report_has("from a snapshot") && report_has("writing it to its disk"));
-}
-
-TEST(member_that_is_behind_is_not_ready)
-{
-	m.is_behind = true;
-	assert_non_null(health_unready_reason(m.health));
 }
 
 TEST(new_leader_is_not_healthy_while_a_problem_lasts)

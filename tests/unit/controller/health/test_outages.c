@@ -151,20 +151,6 @@ close_all(void **state)
 
 TEST_FIXTURE(open_all, close_all);
 
-static bool
-report_has(const char *text)
-{
-	struct buf out = { 0 };
-	bool found;
-
-	send_command("{\"cmd\":\"health\"}", STR(""));
-	expect_outcome(OK, NULL);
-	value_to_json(m.response.result, JSON_COMPACT, &out);
-	found = strstr(buf_cstr(&out), text) != NULL;
-	buf_fini(&out);
-	return found;
-}
-
 /* Lets the calls of the tiers from `first` to `last` fail or succeed. */
 static void
 set_failing(int first, int last, bool is_failing)
