@@ -38,6 +38,7 @@ ROUND_S = 0.3  # pause between changes
 TARGETS = int(os.environ.get("TARGETS", "19900"))  # the limit is 20,000
 OUTSTANDING = 50  # pipelined requests per session
 HEAVY_TARGETS = 12000  # targets of 2 KB each
+WARM_UP_S = 80  # how long a leader with new heavy targets grows, by about 25 MiB
 PAUSE_S = 60  # how long a follower is suspended
 LASTING_S = 10  # longer than a snapshot of the heavy targets, which takes about 3 s
 FLOOD_CLIENTS, FLOOD_S = 100, 10  # concurrent handshakes; flood duration
@@ -89,15 +90,16 @@ def put_all(controller, kind, count, key_and_spec):
 
 
 class Writer(threading.Thread):
-    """Writes targets one after another through any controller.
+    """Writes targets one after another through any controller, or only through `member`.
 
     A write is retried with the same sequence number after a leader change, so it is applied
     once. Keys repeat after `targets` writes.
     """
 
-    def __init__(self, cluster, pause_s=0.0, targets=1 << 30):
+    def __init__(self, cluster, pause_s=0.0, targets=1 << 30, member=None):
         super().__init__(daemon=True)
         self.fleet, self.pause_s, self.targets = cluster, pause_s, targets
+        self.member = member
         self.acknowledged = []  # (number, send time, acknowledgment time)
         self.stopping = False
 
@@ -112,7 +114,7 @@ class Writer(threading.Thread):
             time.sleep(self.pause_s)
 
     def put(self, name, number, sessions):
-        for c in list(self.fleet.controllers.values()):
+        for c in [self.member] if self.member else list(self.fleet.controllers.values()):
             try:
                 if c.id not in sessions:
                     sessions[c.id] = wire.Admin(c.socket, seconds=5)
@@ -469,8 +471,11 @@ def memory():
         time.sleep(10)  # Lets temporary allocations expire.
         report("memory.targets", max(c.resident_mib() for c in cluster.controllers.values()))
         leader, paused = cluster.leader(), cluster.followers()[0]
-        writer = Writer(cluster, targets=100)  # A fixed key set keeps the state size constant.
+        # A fixed key set keeps the state size constant. A write to the suspended follower would
+        # wait for its timeout, and so remove the load.
+        writer = Writer(cluster, targets=100, member=leader)
         writer.start()
+        time.sleep(WARM_UP_S)
         before = lasting_mib(leader)
         paused.send(signal.SIGSTOP)
         time.sleep(PAUSE_S - LASTING_S)
