@@ -242,7 +242,9 @@ def test_policy_cpu_time(teams, kind, tmp_path):
     teams.fleet.regent_json(
         "target", "put", "us/a/deployment/a", "-", "--create-region", stdin='{"min": 1, "max": 9}'
     )
-    labels = {"want": "10", "size": "2000"}
+    # The budget of 300 objects is 650 ms per tick. An evaluation of this size takes 15 ms on a
+    # fast CPU, so they exceed it sevenfold, and each still ends well within its limit of steps.
+    labels = {"want": "10", "size": "20000"}
     keys = [f"eu/blog/{kind.replace('target', 'deployment')}/x{i}" for i in range(300)]
     for key in keys:
         teams.blog.write(
