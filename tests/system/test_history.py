@@ -116,6 +116,42 @@ def test_exact_replay_matches_after_snapshots(make_fleet, tmp_path):
         assert count_replayed(member) > before
 
 
+def test_exact_replay_combines_the_histories_of_several_members(make_fleet, tmp_path):
+    """The first member lacks two successive documents, and each other member has one of them."""
+    fleet = make_fleet(3, "--scaling-interval", "1s")
+    members = first, second, third = list(fleet.controllers.values())
+    write(str(tmp_path), "scaling.rego", OSCILLATING_POLICY)
+    fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
+
+    def blobs(member):
+        return {path.name for path in pathlib.Path(member.folder, "history/named").glob("?" * 64)}
+
+    def decide_with(color):
+        """Returns the new blobs: the document, and the list by which a decision names it."""
+        before = blobs(first)
+        fleet.regent_json("data", "put", "color", "-", stdin=f'"{color}"')
+        fleet.regent_json("target", "put", WEB, "-", stdin=SPEC)
+        wait_until(
+            lambda: all(len(blobs(member) - before) == 2 for member in members),
+            60,
+            f"all members store a decision with {color}",
+        )
+        return blobs(first) - before
+
+    wait_until(lambda: blobs(first), 60, "the bundle is stored")
+    red, blue = decide_with("red"), decide_with("blue")
+    decide_with("green")  # A member could rebuild the current list.
+    for member, lost in ((first, red | blue), (second, red), (third, blue)):
+        member.stop()
+        for name in lost:
+            pathlib.Path(member.folder, "history/named", name).unlink()
+    for member in members:
+        member.start()
+    fleet.wait_converged()
+    assert first.regent_json("policy", "replay", "--exact", "--stale")["unknown"] >= 2
+    assert count_replayed(first) >= 3
+
+
 def test_exact_replay_finds_documents_after_kill(make_fleet, tmp_path):
     fleet = make_fleet(1, "--scaling-interval", "1s")
     member = fleet.any()

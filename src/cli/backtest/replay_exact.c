@@ -137,6 +137,7 @@ struct incomplete {
 	const struct value *rows;
 	size_t n;
 	bool *found; /* per row: another member has replayed it */
+	size_t n_found;
 };
 
 /* Counts the decisions that another member has replayed. Error responses are ignored. */
@@ -157,6 +158,7 @@ on_other_page(void *data, const struct client_response *response)
 			if (wanted.revision != other.revision || !str_eq(wanted.key, other.key))
 				continue;
 			batch->found[k] = true;
+			batch->n_found++;
 			count_outcome(batch->replay, response->result.items[i]);
 			break;
 		}
@@ -164,21 +166,48 @@ on_other_page(void *data, const struct client_response *response)
 	return EXIT_OK;
 }
 
+/* Asks the member that can replay the most decisions of the batch's period. */
+static enum exit_code
+ask_best_member(struct incomplete *batch)
+{
+	const int64_t begin_s = read_outcome(batch->rows[0]).time / NS_PER_S;
+	const int64_t end_s = read_outcome(batch->rows[batch->n - 1]).time / NS_PER_S + 1;
+	struct arena *arena = arena_new();
+	enum exit_code code = read_pages(batch->replay,
+	    OBJECT(arena, { "begin", value_int(begin_s) }, { "end", value_int(end_s) },
+		{ "prefer_recorded", value_bool(true) }),
+	    on_other_page, batch);
+
+	arena_free(arena);
+	return code;
+}
+
+/* Counts `n` consecutive incomplete decisions. After a rolling restart, no single member may have
+ * them all, so this asks again for those that a response leaves. Each request settles at least one
+ * decision, so there are at most `n` requests. */
 static enum exit_code
 ask_other_members(struct replay *replay, const struct value *rows, size_t n)
 {
-	struct arena *arena = arena_new();
-	struct incomplete batch = { replay, rows, n, arena_zalloc(arena, n) };
-	enum exit_code code = read_pages(replay,
-	    OBJECT(arena, { "begin", value_int(read_outcome(rows[0]).time / NS_PER_S) },
-		{ "end", value_int(read_outcome(rows[n - 1]).time / NS_PER_S + 1) },
-		{ "prefer_recorded", value_bool(true) }),
-	    on_other_page, &batch);
+	bool *found = mem_calloc(n, sizeof(*found));
+	enum exit_code code = EXIT_OK;
+	size_t first = 0; /* the first decision that is not counted yet */
 
-	for (size_t i = 0; code == EXIT_OK && i < n; i++)
-		if (!batch.found[i])
-			count_outcome(replay, rows[i]);
-	arena_free(arena);
+	while (code == EXIT_OK && first < n) {
+		struct incomplete batch = {
+			.replay = replay, .rows = rows + first, .found = found + first
+		};
+
+		while (first + batch.n < n && !batch.found[batch.n])
+			batch.n++;
+		code = ask_best_member(&batch);
+		if (batch.n_found == 0) {
+			for (size_t i = 0; i < batch.n; i++)
+				count_outcome(replay, rows[first++]);
+		}
+		while (first < n && found[first])
+			first++;
+	}
+	mem_free(found);
 	return code;
 }
 
