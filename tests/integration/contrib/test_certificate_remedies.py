@@ -15,6 +15,16 @@ AGENT = "node-1"
 PKI, AGENT_PKI = "/etc/regent/pki", "/var/lib/regent-agent/pki"
 AGENT_CONFIG = "/etc/regent/regent-agent.yaml"
 
+# Goes first on PATH, for `regentd --config FILE --pki-dir DIR --check`. If it has accepted the
+# installed certificate, it returns only when that has expired.
+SLOW_REGENTD = f"""#!/bin/sh
+PATH=${{PATH#*:}}
+regentd "$@" || exit
+while cmp -s "$4/cert.pem" {PKI}/cert.pem && regentd "$@" >/dev/null 2>&1; do
+    sleep 0.2
+done
+"""
+
 
 def manual(page, section, language="sh"):
     return code_blocks(f"src/docs/guides/{page}.md", language, section)
@@ -141,6 +151,17 @@ def refuse_mistakes_and_rotate(hosts):
     hosts.ssh("ctl-1", "grep edited /etc/regent/regentd.yaml")
 
 
+def replace_a_certificate_as_it_expires(hosts):
+    """The old certificate expires between two checks of install.sh."""
+    hosts.run("regent cluster bootstrap ctl-1 ctl-2 ctl-3 --ca cluster/authority --out late")
+    hosts.run("scp -r late/ctl-3 ctl-3:")
+    hosts.ssh("ctl-3", f"mkdir slow && echo {shlex.quote(SLOW_REGENTD)} >slow/regentd")
+    hosts.run("regent auth cert issue cluster/authority member/3 expiring --valid 5s")
+    overwrite(hosts, "ctl-3", "expiring")
+    hosts.ssh("ctl-3", "chmod +x slow/regentd && PATH=$PWD/slow:$PATH sh ctl-3/install.sh")
+    wait_loaded(hosts)
+
+
 def replace_expired_certificates(hosts):
     for n, host in enumerate(CONTROLLERS, 1):
         hosts.run(f"regent auth cert issue cluster/authority member/{n} short-{n} --valid 5s")
@@ -244,6 +265,7 @@ def test_agents_renew_after_each_remedy():
         for step in (
             install,
             refuse_mistakes_and_rotate,
+            replace_a_certificate_as_it_expires,
             replace_expired_certificates,
             replace_unreadable_issuers,
             replace_expired_issuers,
