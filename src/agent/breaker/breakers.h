@@ -135,13 +135,18 @@ void rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n);
 #define INFLIGHT_NO_NOTICE UINT32_MAX
 
 /* Says that a proxy makes the call that was just recorded, and needs `notice_ms` to report that it
- * has become a stream. The call does not count as hung before then, and with INFLIGHT_NO_NOTICE
- * never. */
+ * has become a stream. The call does not count as hung before then or without
+ * inflight_mark_waiting(), and with INFLIGHT_NO_NOTICE never. */
 void inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t notice_ms);
 
 /* Keeps the calls that began `age_ns` ago from counting as hung, because the client of one of them
  * is still sending its request. */
 void inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns);
+
+/* Says that a proxy's call that began `age_ns` before the monotonic time `now_ns` still waits for
+ * the service. The proxy must repeat that every second. */
+void inflight_mark_waiting(struct breakers *breakers, struct str key, int64_t age_ns,
+    int64_t now_ns);
 
 /* Ends `n` calls that a collector has counted, matching them by `duration_ns`
  * (negative if unknown). If `*generation` is 0, any generation matches and the match

@@ -11,6 +11,10 @@
  * calls unreported. Learning pauses at the start of a total hang, which would
  * otherwise outweigh a short history before the circuit can open.
  *
+ * A proxy can be silent about a call that the service has answered: Envoy logs it
+ * only once its client has taken the response. A proxy's cohort therefore has
+ * hung calls only while the proxy reports that one of them waits for the service.
+ *
  * New clients may have appeared while a circuit was open. If a probe succeeds,
  * the unreported probes of its generation therefore update the learned share
  * instead of counting as hung. A late outcome corrects the statistics.
@@ -40,6 +44,8 @@ enum {
 	RELIABLE_DIVISOR = 500, /* Reliable callers lose at most one outcome in this many. */
 	LEARNING_PAUSE_S = 15, /* Exceeds the controllers' wait for late answers. */
 	TRACKER_IDLE_S = 600,
+	/* Envoy reports a waiting call every second, and may buffer the report for one more. */
+	WAITING_VALID_S = 2,
 };
 
 /* The calls that began in one tick under one generation. */
@@ -51,6 +57,7 @@ struct cohort {
 	uint32_t unreported; /* Open calls that were counted as unreported. */
 	uint32_t admitted; /* Open calls that were counted as admitted. */
 	uint32_t notice_ms; /* The longest of inflight_expect_notice(). */
+	int64_t waiting_until_ns; /* Expiry of the last inflight_mark_waiting(). */
 	bool classified;
 };
 
@@ -167,17 +174,39 @@ inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t notic
 	cohort->notice_ms = MAX(cohort->notice_ms, notice_ms);
 }
 
+/* Returns true if a call of this age can belong to the cohort. */
+static bool
+has_age(const struct cohort *cohort, int64_t age_ns, int64_t now_ns)
+{
+	int64_t age = age_ns / (CIRCUIT_TICK_MS * NS_PER_MS);
+
+	return llabs((int64_t)circuit_ticks_since(cohort->tick, now_ns) - age) <= 1;
+}
+
 void
 inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns)
 {
 	struct call_tracker *tracker = map_get(&breakers->trackers, key);
-	int64_t age = age_ns / (CIRCUIT_TICK_MS * NS_PER_MS), now_ns = clock_mono_ns();
+	int64_t now_ns = clock_mono_ns();
 
 	for (size_t i = 0; tracker != NULL && i < tracker->cohorts.n; i++) {
 		struct cohort *cohort = &tracker->cohorts.items[i];
 
-		if (llabs((int64_t)circuit_ticks_since(cohort->tick, now_ns) - age) <= 1)
+		if (has_age(cohort, age_ns, now_ns))
 			cohort->notice_ms = INFLIGHT_NO_NOTICE;
+	}
+}
+
+void
+inflight_mark_waiting(struct breakers *breakers, struct str key, int64_t age_ns, int64_t now_ns)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
+
+	for (size_t i = 0; tracker != NULL && i < tracker->cohorts.n; i++) {
+		struct cohort *cohort = &tracker->cohorts.items[i];
+
+		if (has_age(cohort, age_ns, now_ns))
+			cohort->waiting_until_ns = now_ns + WAITING_VALID_S * NS_PER_S;
 	}
 }
 
@@ -390,6 +419,20 @@ is_silent_after(const struct call_tracker *tracker, const struct cohort *cohort)
 	return true;
 }
 
+/* Returns true if the silence of a cohort's open calls can be blamed on the service. */
+static bool
+may_hang(const struct call_tracker *tracker, const struct cohort *cohort, int64_t now_ns)
+{
+	bool is_proxied = cohort->notice_ms != 0;
+
+	if (cohort->notice_ms == INFLIGHT_NO_NOTICE)
+		return false;
+	/* A collector has only counters, and says nothing about a single call. */
+	if (!is_proxied || tracker->collected)
+		return true;
+	return now_ns <= cohort->waiting_until_ns;
+}
+
 /* Classifies a cohort's open calls as hung or unreported. */
 static void
 cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now_ns)
@@ -403,8 +446,8 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now
 	tracker->samples += cohort->began - open;
 	tracker->recent += cohort->began;
 	tracker->open += open;
-	if (!from_pollers && cohort->notice_ms != INFLIGHT_NO_NOTICE &&
-	    tracker->samples >= SAMPLES_MIN && 2 * tracker->unreported <= tracker->samples)
+	if (!from_pollers && may_hang(tracker, cohort, now_ns) && tracker->samples >= SAMPLES_MIN &&
+	    2 * tracker->unreported <= tracker->samples)
 		hung = (uint32_t)MIN(excess_open_calls(tracker), (uint64_t)open);
 	tracker->hung += hung;
 	if (tracker->recent > RECENT_MAX) {

@@ -366,6 +366,16 @@ blames_client(const struct response_info *info)
 	    ((info->flags & FLAG(STREAM_IDLE)) != 0 && info->code == HTTP_REQUEST_TIMEOUT);
 }
 
+/* Returns true if a running request waits for the service, and not for its client. */
+static bool
+waits_for_service(const struct access_log_entry *entry, const struct response_info *info)
+{
+	if (entry->complete || info->received_ms < 0)
+		return false;
+	/* Envoy stops reading a body if other responses have filled the client's connection. */
+	return info->first_rx_ms < 0 || (entry->awaits_body && !info->is_multiplexed);
+}
+
 static struct outcome
 classify(const struct access_log_entry *entry, const struct response_info *info)
 {
@@ -468,6 +478,7 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	entry.outcome = classify(&entry, &info);
 	entry.awaits_read = entry.is_uploading && entry.outcome.neutral &&
 	    entry.request_bytes >= ENVOY_READ_AHEAD_BYTES;
+	entry.is_waiting = waits_for_service(&entry, &info);
 	entry.pace.may_cause_failure = may_be_clients_failure(&entry, &info);
 	entry.target_outcome = classify_for_target(&entry, &info);
 	entry.pace.is_answered = info.first_rx_ms >= 0 && !entry.outcome.error;
@@ -524,13 +535,16 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
     const struct access_log_entry *entry, struct reported_outcome *ret)
 {
 	struct str name = scoped_name(arena, namespace, entry_circuit(envoy, arena, entry)), key;
+	const int64_t age_ns = (int64_t)request_age_ms(entry) * NS_PER_MS;
 
 	/* An agent counted a denied request when it denied it. */
 	if (name.len == 0 || entry->denied ||
 	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
 	if (entry->is_uploading && !entry->complete)
-		inflight_exempt(envoy->breakers, key, (int64_t)request_age_ms(entry) * NS_PER_MS);
+		inflight_exempt(envoy->breakers, key, age_ns);
+	else if (entry->is_waiting)
+		inflight_mark_waiting(envoy->breakers, key, age_ns, clock_mono_ns());
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = name,
 		.outcome = entry->outcome,

@@ -27,6 +27,7 @@ struct access_log_entry {
 	bool is_uploading; /* The service has only a part of the request. */
 	uint64_t request_bytes; /* Of the request's body so far. */
 	bool awaits_read; /* That upload has no response, and may have filled Envoy's buffer. */
+	bool is_waiting; /* The request is running, and its client cannot be the cause. */
 	double started_ms; /* Since the epoch; 0 if unknown. */
 	struct client_pace pace;
 	struct outcome outcome;

@@ -19,6 +19,16 @@ HUNG_CALLS = {
     "stream": ([head("GET /hang", "Accept: text/event-stream")], ("envoy",), ("nginx",)),
 }
 
+# The steps after which a client of HTTP/2 takes no more responses.
+BLOCKED_READERS = {
+    "closed-window": [slow_clients.h2_preface(0)],
+    "full-connection": [
+        slow_clients.h2_preface(),
+        slow_clients.h2_head("GET", "/huge"),
+        slow_clients.SERVICE_PATIENCE_S,
+    ],
+}
+
 
 def hung_calls(column):
     cases = [
@@ -39,11 +49,22 @@ def time_out(caller, steps):
     slow_clients.run(caller.proxy.http, [steps] * TRIP_FAILURES, TIMEOUT_S + SLOW)
 
 
+def metrics_of(caller):
+    return policy_metrics(caller.fleet, "circuit", caller.key)
+
+
+def earn_hang_detection(caller):
+    """No call counts as hung until the agent has seen that the caller reports its calls."""
+    calls = 40  # This is twice SAMPLES_MIN in inflight.c.
+    assert all(caller.get(200) == 200 for _ in range(calls))
+    wait_until(lambda: metrics_of(caller).get("samples") == calls, 60, lambda: metrics_of(caller))
+
+
 def assert_no_bad_call(caller):
     """Like assert_healthy(), for clients of which an unknown number get a response."""
     metrics = slow_clients.assert_no_failure(
         lambda status: caller.get(status) == status,
-        lambda: policy_metrics(caller.fleet, "circuit", caller.key),
+        lambda: metrics_of(caller),
     )
     assert metrics["slow_rate"] == 0, metrics
     assert caller.state()["state"] == "closed"
@@ -63,6 +84,33 @@ def test_clients_cause_no_failed_or_slow_calls(caller, kind):
     start(caller)
     slow_clients.run(caller.proxy.http, getattr(slow_clients, kind)().values())
     assert_no_bad_call(caller)
+
+
+@callers("envoy")
+@pytest.mark.parametrize("blocked", BLOCKED_READERS)
+def test_responses_that_wait_for_their_reader_are_no_hung_calls(caller, blocked):
+    start(caller)
+    earn_hang_detection(caller)
+    requests = [slow_clients.h2_head("GET", "/long", stream) for stream in range(3, 43, 2)]
+    slow_clients.run(caller.proxy.http, [[*BLOCKED_READERS[blocked], *requests]])
+    assert_no_bad_call(caller)
+
+
+@callers("envoy")
+@pytest.mark.parametrize(
+    "steps",
+    [[head("GET /hang")], [slow_clients.h2_preface(), slow_clients.h2_head("GET", "/hang")]],
+    ids=["http1", "http2"],
+)
+def test_hung_calls_count_as_slow_before_their_timeout(caller, steps):
+    caller.service.RequestHandlerClass = slow_clients.Handler
+    caller.start(600, {"slow_call_duration": f"{TIMEOUT_S}s"})
+    earn_hang_detection(caller)
+
+    def wait_until_slow(_):
+        wait_until(lambda: metrics_of(caller)["slow_rate"] > 0, 60, lambda: metrics_of(caller))
+
+    slow_clients.run(caller.proxy.http, [[*steps, wait_until_slow]], 1)
 
 
 @callers("envoy")

@@ -502,3 +502,33 @@ TEST(total_hang_outlasts_a_short_history)
 	assert_in_range(slow, 12 * 200, 20 * 200);
 	fixture_stop(&fixture);
 }
+
+/* Returns how many of 50 unfinished calls through a proxy count as slow, if the proxy reports one
+ * of them as waiting during the first `waiting_s` seconds. */
+static uint64_t
+slow_proxied_calls(int64_t waiting_s)
+{
+	struct fixture fixture;
+	uint64_t slow = 0;
+
+	begin(&fixture, "");
+	calls(&fixture, BEGIN_S, 50, 50);
+	calls(&fixture, BEGIN_S + 1, 50, 0);
+	inflight_expect_notice(fixture.breakers, STR(KEY), 3000);
+	for (int64_t age_s = 1; age_s <= 10; age_s++) {
+		int64_t now_s = BEGIN_S + 1 + age_s;
+
+		if (age_s <= waiting_s)
+			inflight_mark_waiting(fixture.breakers, STR(KEY), S(age_s), S(now_s));
+		slow += close_second(&fixture, now_s).slow;
+	}
+	fixture_stop(&fixture);
+	return slow;
+}
+
+TEST(proxied_calls_hang_only_while_the_proxy_reports_one_as_waiting)
+{
+	assert_int_equal(slow_proxied_calls(0), 0);
+	assert_int_equal(slow_proxied_calls(2), 0);
+	assert_int_equal(slow_proxied_calls(10), 50);
+}
