@@ -143,8 +143,8 @@ void inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t 
  * is still sending its request. */
 void inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns);
 
-/* Says that a proxy's call that began `age_ns` before the monotonic time `now_ns` still waits for
- * the service. The proxy must repeat that every second. */
+/* Records that a proxy's call, which began `age_ns` before the monotonic time `now_ns`, still waits
+ * for the service. The proxy must report that every second. */
 void inflight_mark_waiting(struct breakers *breakers, struct str key, int64_t age_ns,
     int64_t now_ns);
 

@@ -427,7 +427,7 @@ may_hang(const struct call_tracker *tracker, const struct cohort *cohort, int64_
 
 	if (cohort->notice_ms == INFLIGHT_NO_NOTICE)
 		return false;
-	/* A collector has only counters, and says nothing about a single call. */
+	/* A collector reads only counters, and cannot report that one call waits. */
 	if (!is_proxied || tracker->collected)
 		return true;
 	return now_ns <= cohort->waiting_until_ns;
