@@ -535,7 +535,8 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
     const struct access_log_entry *entry, struct reported_outcome *ret)
 {
 	struct str name = scoped_name(arena, namespace, entry_circuit(envoy, arena, entry)), key;
-	const int64_t age_ns = (int64_t)request_age_ms(entry) * NS_PER_MS;
+	const double age_ms = request_age_ms(entry);
+	const int64_t age_ns = (int64_t)age_ms * NS_PER_MS;
 
 	/* An agent counted a denied request when it denied it. */
 	if (name.len == 0 || entry->denied ||
@@ -548,7 +549,7 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = name,
 		.outcome = entry->outcome,
-		.body_ms = MAX(request_age_ms(entry) - MAX(entry->outcome.duration_ms, 0.0), 0.0),
+		.body_ms = MAX(age_ms - MAX(entry->outcome.duration_ms, 0.0), 0.0),
 		.has_generation = entry->checked_circuit.len != 0,
 		.generation = entry->generation };
 	if (!streams_add_envoy_entry(envoy, key, entry, ret))
