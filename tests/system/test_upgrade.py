@@ -227,7 +227,8 @@ def test_status_names_the_versions(make_fleet):
 
     install(fleet, NEXT, one, three)
     wait_line(f"Cluster format: {first}; regent cluster raise-format enables format {first + 1}")
-    fleet.regent_json(*RAISE)
+    # The leader refuses until it, too, is connected to the member that has just restarted.
+    wait_until(lambda: one.regent(*RAISE).code == OK, 20, "the format is raised")
     assert "Cluster format" not in one.regent("status").out
     response = request(one, "target put", key=KEY, spec=SPEC | {"owner": "ann"})
     assert "agent n2 does not know target.owner" in response["text"]
