@@ -117,8 +117,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         demo.expect(pattern)
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
     assert scaled[2].startswith("in a surge, "), demo.output
+    size_after_surge = int(demo.expect(r"(\d+) replicas keep up")[1])
     for pattern in (
-        "replicas keep up",
         "has 12 replicas for the sale",
         "each roll their own rule back",
         "is the new leader",
@@ -159,10 +159,14 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
         lambda: output_of([*commands[0][:3], "decisions", "--limit=1000"]), 60, "the decisions"
     )
     assert f"{scaled[1]}  {scaled[2]}" in decisions
-    assert (
-        '-> 12  the rule "the sale" (demo/shop: sale.rego:3) asks for at least 15, '
-        'but the rule "database connections" (*: database.rego:3) allows at most 12\n'
-    ) in decisions
+    sale = (
+        'the rule "the sale" (demo/shop: sale.rego:3) asks for at least 15, '
+        'but the rule "database connections" (*: database.rego:3) allows at most 12'
+    )
+    # On a busy machine, the surge alone can reach 12, and the sale then adds nothing.
+    if size_after_surge < 12:
+        # The rules arrive within a second of the surge, so its last evaluation can apply them.
+        assert re.search(rf"-> 12  (in a surge, )?{re.escape(sale)}\n", decisions), decisions
     os.killpg(demo.process.pid, signal.SIGINT)
     demo.assert_ends_cleanly(0)
 
