@@ -99,7 +99,9 @@ class Run:
             for lane in {stage.lane for stage in self.selected}:
                 threading.Thread(target=self.run_lane, args=[lane], daemon=True).start()
             for event in self.finished.values():
-                event.wait()
+                # A signal that reaches another thread does not end an unlimited wait.
+                while not event.wait(1):
+                    pass
         except KeyboardInterrupt:
             unfinished = [name for name, event in self.finished.items() if not event.is_set()]
             commands.interrupted.set()
