@@ -23,7 +23,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (proxy_log_parse(str_from((const char *)data, size), &line))
 		outcome = &line.report.outcome;
-	else if (!access_log_decode_entry(str_from((const char *)data, size), &entry))
+	else if (!access_log_decode_entry(str_from((const char *)data, size), false, &entry))
 		return 0;
 	must(outcome->error + outcome->rejected + outcome->neutral <= 1);
 	must(outcome->duration_ms == -1 ||

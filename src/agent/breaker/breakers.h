@@ -143,8 +143,8 @@ void inflight_expect_notice(struct breakers *breakers, struct str key, uint32_t 
  * is still sending its request. */
 void inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns);
 
-/* Records that a proxy's call, which began `age_ns` before the monotonic time `now_ns`, still waits
- * for the service. The proxy must report that every second. */
+/* Records that one call of a proxy has waited for the service for `age_ns`, until the monotonic
+ * time `now_ns`. The proxy must report each such call every second. */
 void inflight_mark_waiting(struct breakers *breakers, struct str key, int64_t age_ns,
     int64_t now_ns);
 

@@ -12,8 +12,8 @@
  * otherwise outweigh a short history before the circuit can open.
  *
  * A proxy can be silent about a call that the service has answered: Envoy logs it
- * only once its client has taken the response. A proxy's cohort therefore has
- * hung calls only while the proxy reports that one of them waits for the service.
+ * only once its client has taken the response. Each hung call of a proxy's cohort
+ * therefore needs a recent report that a call of its age waits for the service.
  *
  * New clients may have appeared while a circuit was open. If a probe succeeds,
  * the unreported probes of its generation therefore update the learned share
@@ -57,7 +57,7 @@ struct cohort {
 	uint32_t unreported; /* Open calls that were counted as unreported. */
 	uint32_t admitted; /* Open calls that were counted as admitted. */
 	uint32_t notice_ms; /* The longest of inflight_expect_notice(). */
-	int64_t waiting_until_ns; /* Expiry of the last inflight_mark_waiting(). */
+	uint32_t waiting; /* Open calls that inflight_mark_waiting() has vouched for. */
 	bool classified;
 };
 
@@ -194,19 +194,6 @@ inflight_exempt(struct breakers *breakers, struct str key, int64_t age_ns)
 
 		if (has_age(cohort, age_ns, now_ns))
 			cohort->notice_ms = INFLIGHT_NO_NOTICE;
-	}
-}
-
-void
-inflight_mark_waiting(struct breakers *breakers, struct str key, int64_t age_ns, int64_t now_ns)
-{
-	struct call_tracker *tracker = map_get(&breakers->trackers, key);
-
-	for (size_t i = 0; tracker != NULL && i < tracker->cohorts.n; i++) {
-		struct cohort *cohort = &tracker->cohorts.items[i];
-
-		if (has_age(cohort, age_ns, now_ns))
-			cohort->waiting_until_ns = now_ns + WAITING_VALID_S * NS_PER_S;
 	}
 }
 
@@ -389,6 +376,37 @@ time_limit_ns(const struct call_tracker *tracker)
 	return MAX(2 * longest, SLOW_MIN_MS * NS_PER_MS);
 }
 
+/* Returns the age at which a cohort is classified. */
+static int64_t
+cohort_limit_ns(const struct call_tracker *tracker, const struct cohort *cohort)
+{
+	if (cohort->notice_ms == INFLIGHT_NO_NOTICE)
+		return time_limit_ns(tracker);
+	return MAX(time_limit_ns(tracker), cohort->notice_ms * NS_PER_MS);
+}
+
+void
+inflight_mark_waiting(struct breakers *breakers, struct str key, int64_t age_ns, int64_t now_ns)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers, key);
+
+	for (size_t i = 0; tracker != NULL && i < tracker->cohorts.n; i++) {
+		struct cohort *cohort = &tracker->cohorts.items[i];
+
+		if (cohort->classified || !has_age(cohort, age_ns, now_ns))
+			continue;
+		/* An earlier report says nothing of a call that the service has answered since. */
+		if (age_ns + WAITING_VALID_S * NS_PER_S < cohort_limit_ns(tracker, cohort))
+			continue;
+		/* One report vouches for one call, or a single slow call would make all the unread
+		 * responses of its age count as hung. */
+		if (cohort->waiting < cohort_open_calls(cohort, 0)) {
+			cohort->waiting++;
+			return;
+		}
+	}
+}
+
 int64_t
 inflight_slow_ns(const struct breakers *breakers, struct str key)
 {
@@ -419,25 +437,26 @@ is_silent_after(const struct call_tracker *tracker, const struct cohort *cohort)
 	return true;
 }
 
-/* Returns true if the silence of a cohort's open calls can be blamed on the service. */
-static bool
-may_hang(const struct call_tracker *tracker, const struct cohort *cohort, int64_t now_ns)
+/* Returns for how many of a cohort's open calls the silence can be blamed on the service. */
+static uint32_t
+blamable_calls(const struct call_tracker *tracker, const struct cohort *cohort)
 {
+	uint32_t open = cohort_open_calls(cohort, 0);
 	bool is_proxied = cohort->notice_ms != 0;
 
 	if (cohort->notice_ms == INFLIGHT_NO_NOTICE)
-		return false;
+		return 0;
 	/* A collector reads only counters, and cannot report that one call waits. */
 	if (!is_proxied || tracker->collected)
-		return true;
-	return now_ns <= cohort->waiting_until_ns;
+		return open;
+	return MIN(open, cohort->waiting);
 }
 
 /* Classifies a cohort's open calls as hung or unreported. */
 static void
 cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now_ns)
 {
-	uint32_t open = cohort->began > cohort->ended ? cohort->began - cohort->ended : 0;
+	uint32_t open = cohort_open_calls(cohort, 0), blamable = blamable_calls(tracker, cohort);
 	bool from_pollers = tracker->probe_succeeded &&
 	    cohort->generation == tracker->probe_generation;
 	uint32_t hung = 0, unreported;
@@ -446,9 +465,9 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now
 	tracker->samples += cohort->began - open;
 	tracker->recent += cohort->began;
 	tracker->open += open;
-	if (!from_pollers && may_hang(tracker, cohort, now_ns) && tracker->samples >= SAMPLES_MIN &&
+	if (!from_pollers && tracker->samples >= SAMPLES_MIN &&
 	    2 * tracker->unreported <= tracker->samples)
-		hung = (uint32_t)MIN(excess_open_calls(tracker), (uint64_t)open);
+		hung = (uint32_t)MIN(excess_open_calls(tracker), (uint64_t)blamable);
 	tracker->hung += hung;
 	if (tracker->recent > RECENT_MAX) {
 		tracker->recent /= 2;
@@ -494,16 +513,13 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker, int64
     int64_t now_s)
 {
 	struct str key = str_from_c(tracker->key);
-	int64_t slow_ns = time_limit_ns(tracker);
 	size_t i, n = 0;
 
 	for (i = 0; i < tracker->cohorts.n; i++) {
 		struct cohort *cohort = &tracker->cohorts.items[i];
 		unsigned since = circuit_ticks_since(cohort->tick, now_ns);
 		bool expired = since >= CIRCUIT_TICKS_MAX - 10;
-		int64_t limit_ns = cohort->notice_ms == INFLIGHT_NO_NOTICE ?
-		    slow_ns :
-		    MAX(slow_ns, cohort->notice_ms * NS_PER_MS);
+		int64_t limit_ns = cohort_limit_ns(tracker, cohort);
 
 		if (!cohort->classified &&
 		    (expired || (int64_t)since * CIRCUIT_TICK_MS * NS_PER_MS > limit_ns)) {

@@ -41,6 +41,9 @@ enum {
 
 enum { HTTP_VERSION_2 = 3 }; /* In the enum HTTPVersion, which HTTP/3 follows. */
 
+/* Envoy's default idle timeout for a connection. It bounds the pause between two requests. */
+enum { ENVOY_CONNECTION_IDLE_S = 3600 };
+
 /* The flags for an upstream that was unreachable or did not finish its response. "Retry limit
  * exceeded" is not among them, because the last attempt may have been answered. */
 static const uint64_t failures = FLAG(2) /* No healthy upstream. */ | FLAG(REQUEST_TIMEOUT) |
@@ -62,7 +65,7 @@ struct response_info {
 	uint32_t attempts;
 	uint64_t body_bytes;
 	bool announces_body; /* The request has a Content-Length above 0. */
-	bool is_multiplexed; /* The client uses HTTP/2 or later. */
+	bool may_be_blocked; /* Other responses can have filled the client's connection. */
 	bool has_retry_after, has_stream_type;
 	bool is_retry_refused; /* The script in envoy.yaml.in did not send the last attempt. */
 	double received_ms; /* The time until the client had sent its whole request, or -1. */
@@ -333,7 +336,7 @@ may_be_clients_failure(const struct access_log_entry *entry, const struct respon
 		return true;
 	/* Envoy stops reading a body if other responses have filled the client's connection. */
 	if (!is_broken)
-		return entry->awaits_body && info->is_multiplexed;
+		return entry->awaits_body && info->may_be_blocked;
 	return info->first_rx_ms >= 0 &&
 	    client_pace_may_break_body(info->total_ms - info->first_rx_ms,
 		(double)info->body_bytes);
@@ -373,7 +376,7 @@ waits_for_service(const struct access_log_entry *entry, const struct response_in
 	if (entry->complete || info->received_ms < 0)
 		return false;
 	/* Envoy stops reading a body if other responses have filled the client's connection. */
-	return info->first_rx_ms < 0 || (entry->awaits_body && !info->is_multiplexed);
+	return info->first_rx_ms < 0 || (entry->awaits_body && !info->may_be_blocked);
 }
 
 static struct outcome
@@ -443,10 +446,12 @@ classify_for_target(const struct access_log_entry *entry, const struct response_
 }
 
 bool
-access_log_decode_entry(struct str message, struct access_log_entry *ret)
+access_log_decode_entry(struct str message, bool may_follow_long_response,
+    struct access_log_entry *ret)
 {
 	struct access_log_entry entry = { .complete = true };
-	struct response_info info = { .received_ms = -1,
+	struct response_info info = { .may_be_blocked = may_follow_long_response,
+		.received_ms = -1,
 		.first_tx_ms = -1,
 		.last_tx_ms = -1,
 		.first_rx_ms = -1,
@@ -460,7 +465,7 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 		if (f.tag == PROTO_BYTES(1))
 			valid = read_common(f.bytes, &entry, &info);
 		else if (f.tag == PROTO_NUMBER(2))
-			info.is_multiplexed = f.n >= HTTP_VERSION_2;
+			info.may_be_blocked |= f.n >= HTTP_VERSION_2;
 		else if (f.tag == PROTO_BYTES(3))
 			valid = read_request(f.bytes, &entry, &info);
 		else if (f.tag == PROTO_BYTES(4))
@@ -470,6 +475,7 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 	entry.denied = (info.flags & FLAG(UNAUTHORIZED)) != 0;
 	entry.is_stream = info.has_stream_type || info.code == HTTP_SWITCHING_PROTOCOLS;
 	entry.is_uploading = info.first_tx_ms >= 0 && info.last_tx_ms < 0;
+	entry.received_ms = info.received_ms;
 	entry.body_bytes = info.body_bytes;
 	entry.awaits_body = !entry.is_stream && info.last_tx_ms >= 0 && info.first_rx_ms >= 0 &&
 	    info.last_rx_ms < 0 && info.body_bytes < ENVOY_READ_AHEAD_BYTES;
@@ -537,6 +543,8 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	struct str name = scoped_name(arena, namespace, entry_circuit(envoy, arena, entry)), key;
 	const double age_ms = request_age_ms(entry);
 	const int64_t age_ns = (int64_t)age_ms * NS_PER_MS;
+	/* A client can take any time for its request, and the service's time begins after it. */
+	const int64_t waited_ns = (int64_t)(age_ms - entry->received_ms) * NS_PER_MS;
 
 	/* An agent counted a denied request when it denied it. */
 	if (name.len == 0 || entry->denied ||
@@ -545,7 +553,7 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	if (entry->is_uploading && !entry->complete)
 		inflight_exempt(envoy->breakers, key, age_ns);
 	else if (entry->is_waiting)
-		inflight_mark_waiting(envoy->breakers, key, age_ns, clock_mono_ns());
+		inflight_mark_waiting(envoy->breakers, key, waited_ns, clock_mono_ns());
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
 		.name = name,
 		.outcome = entry->outcome,
@@ -574,6 +582,22 @@ entry_to_target_outcome(struct envoy *envoy, struct arena *arena, struct str nam
 	return true;
 }
 
+/* Decodes the next entry. A client of HTTP/1 can fill its connection, too: it sends a request
+ * without having read the previous response. Envoy queues only one such response, so that one must
+ * be long. No entry shows what its connection has carried, which may have been another circuit's.
+ * One long response therefore casts the doubt on all entries, for as long as a client can wait. */
+static bool
+decode_next_entry(struct envoy *envoy, struct str message, struct access_log_entry *ret)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	if (!access_log_decode_entry(message, now_ns < envoy->long_response_until_ns, ret))
+		return false;
+	if (ret->complete && ret->body_bytes >= ENVOY_READ_AHEAD_BYTES)
+		envoy->long_response_until_ns = now_ns + ENVOY_CONNECTION_IDLE_S * NS_PER_S;
+	return true;
+}
+
 /* Decodes all entries before counting any of them. */
 static enum err
 ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, struct arena *arena,
@@ -593,7 +617,7 @@ ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, st
 		if (++n > ACCESS_LOG_ENTRIES_MAX)
 			return err_set(diag, ERR_LIMIT, "more than %d entries in one message",
 			    ACCESS_LOG_ENTRIES_MAX);
-		if (!access_log_decode_entry(f.bytes, &entry))
+		if (!decode_next_entry(envoy, f.bytes, &entry))
 			return err_set(diag, ERR_SYNTAX, "invalid access log entry");
 		if (entry_to_target_outcome(envoy, arena, namespace, &entry, &outcome))
 			avec_push(arena, &outcomes, outcome);

@@ -29,15 +29,18 @@ struct access_log_entry {
 	bool awaits_read; /* That upload has no response, and may have filled Envoy's buffer. */
 	bool is_waiting; /* The request is running, and its client cannot be the cause. */
 	double started_ms; /* Since the epoch; 0 if unknown. */
+	double received_ms; /* From then until the client had sent its whole request, or -1. */
 	struct client_pace pace;
 	struct outcome outcome;
 	struct outcome
 	    target_outcome; /* Its count is 0 unless the entry ends a call to `target`. */
 };
 
-/* Decodes and classifies an HTTPAccessLogEntry. `*ret` borrows from `message`. Returns
- * false for malformed protobuf. */
-bool access_log_decode_entry(struct str message, struct access_log_entry *ret);
+/* Decodes and classifies an HTTPAccessLogEntry. `may_follow_long_response` says that the client's
+ * connection can still be full of an earlier response. `*ret` borrows from `message`. Returns false
+ * for malformed protobuf. */
+bool access_log_decode_entry(struct str message, bool may_follow_long_response,
+    struct access_log_entry *ret);
 
 /* Handles one message of AccessLogService/StreamAccessLogs on the event loop thread.
  * Ends the call if the message is invalid, and throttles it above the rate limit. */

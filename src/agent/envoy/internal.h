@@ -32,6 +32,8 @@ struct envoy {
 	struct share_observer shares;
 	struct namespace_share queued_bytes; /* Of the large messages that workers have. */
 	struct namespace_share responses; /* Those in each struct proxy_streams. */
+	/* Until this monotonic time, a client of HTTP/1 may have left a long response unread. */
+	int64_t long_response_until_ns;
 	struct nginx_error
 	    nginx_errors[NGINX_ERRORS_MAX]; /* Indexed by connection, modulo the size. */
 	struct ratelimited_warning policy_warning;

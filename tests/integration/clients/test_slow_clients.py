@@ -97,6 +97,30 @@ def test_responses_that_wait_for_their_reader_are_no_hung_calls(caller, blocked)
 
 
 @callers("envoy")
+def test_slow_headers_do_not_make_unread_responses_hang(caller):
+    start(caller)
+    earn_hang_detection(caller)
+    requests = [slow_clients.h2_head("GET", "/long", stream) for stream in range(1, 41, 2)]
+    blocked = [*BLOCKED_READERS["closed-window"], *requests]
+    # Envoy logs a request at each full second of its age. These wait for the service at one of
+    # those moments, and are as old as the unread responses.
+    request = head("GET /late")
+    slow = [[request[:9], age_s - 0.05, request[9:]] for age_s in (1, 2, 3, 4)]
+    slow_clients.run(caller.proxy.http, [blocked, *slow], 6)
+    assert_no_bad_call(caller)
+
+
+@callers("envoy")
+def test_body_behind_an_unread_response_of_http1_has_not_stalled(caller):
+    start(caller)
+    # The response before the blocked one must fill Envoy's buffer, and yet be complete. The sizes
+    # that do so depend on the buffers of the sockets.
+    pipelines = [[head(f"GET /kb-{size}") * 8] for size in range(1000, 1500, 20)]
+    slow_clients.run(caller.proxy.http, pipelines, 3 * TIMEOUT_S + 1)
+    assert_no_bad_call(caller)
+
+
+@callers("envoy")
 @pytest.mark.parametrize(
     "steps",
     [[head("GET /hang")], [slow_clients.h2_preface(), slow_clients.h2_head("GET", "/hang")]],

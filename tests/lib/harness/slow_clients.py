@@ -30,6 +30,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     short, long   with a chunked body of a few or of LONG bytes
     huge          with a chunked body of HUGE bytes
     sized         with LONG bytes and a Content-Length
+    kb-N          with N kilobytes, which follow their headers after a moment
     hang, deaf    never; `deaf` does not read the request's body either
     impatient-X   like `huge` to a GET, and else like 200. If the client pauses, the service gives
                   up with status X, or for 0 by closing the connection.
@@ -54,6 +55,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if name == "sized":
                 self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n" % LONG)
                 self.wfile.write(bytes(LONG))
+                return
+            if name == "kb":
+                size = 1000 * int(status)
+                self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n" % size)
+                time.sleep(0.02)
+                self.wfile.write(bytes(size))
                 return
             size = {"short": 2, "long": LONG, "huge": HUGE}.get(name, 0)
             self.respond(500 if name == "500" else 200, size)

@@ -503,10 +503,10 @@ TEST(total_hang_outlasts_a_short_history)
 	fixture_stop(&fixture);
 }
 
-/* Returns how many of 50 unfinished calls through a proxy count as slow, if the proxy reports one
+/* Returns how many of 50 unfinished calls through a proxy count as slow, if the proxy reports `n`
  * of them as waiting during the first `waiting_s` seconds. */
 static uint64_t
-slow_proxied_calls(int64_t waiting_s)
+slow_proxied_calls(uint32_t n, int64_t waiting_s)
 {
 	struct fixture fixture;
 	uint64_t slow = 0;
@@ -518,7 +518,7 @@ slow_proxied_calls(int64_t waiting_s)
 	for (int64_t age_s = 1; age_s <= 10; age_s++) {
 		int64_t now_s = BEGIN_S + 1 + age_s;
 
-		if (age_s <= waiting_s)
+		for (uint32_t i = 0; i < n && age_s <= waiting_s; i++)
 			inflight_mark_waiting(fixture.breakers, STR(KEY), S(age_s), S(now_s));
 		slow += close_second(&fixture, now_s).slow;
 	}
@@ -526,9 +526,15 @@ slow_proxied_calls(int64_t waiting_s)
 	return slow;
 }
 
-TEST(proxied_calls_hang_only_while_the_proxy_reports_one_as_waiting)
+TEST(proxied_calls_hang_only_while_the_proxy_reports_them_as_waiting)
 {
-	assert_int_equal(slow_proxied_calls(0), 0);
-	assert_int_equal(slow_proxied_calls(2), 0);
-	assert_int_equal(slow_proxied_calls(10), 50);
+	assert_int_equal(slow_proxied_calls(0, 0), 0);
+	assert_int_equal(slow_proxied_calls(50, 2), 0);
+	assert_int_equal(slow_proxied_calls(50, 10), 50);
+}
+
+TEST(one_waiting_call_does_not_make_unread_responses_hang)
+{
+	/* The call is reported once a second, and the reports of its last seconds count. */
+	assert_in_range(slow_proxied_calls(1, 10), 1, 4);
 }

@@ -137,7 +137,7 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 	if (spec->grpc_status != NULL)
 		put_pair(out, 5, "grpc-status", spec->grpc_status);
 	proto_end(out, part);
-	assert_true(access_log_decode_entry(buf_str(out), &entry));
+	assert_true(access_log_decode_entry(buf_str(out), false, &entry));
 	return entry;
 }
 
@@ -217,7 +217,8 @@ TEST(duration_excludes_client_time)
 		    rows[i].ms);
 	}
 	out.len--;
-	assert_false(access_log_decode_entry(buf_str(&out), &(struct access_log_entry){ 0 }));
+	assert_false(access_log_decode_entry(buf_str(&out), false,
+	    &(struct access_log_entry){ 0 }));
 	buf_fini(&out);
 }
 
@@ -490,7 +491,7 @@ TEST(recorded_envoy_entries_decode)
 		buf_printf(&path, "%s/tests/fuzz/corpus/access_log/%s", top == NULL ? "." : top,
 		    names[i]);
 		assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message, NULL), OK);
-		assert_true(access_log_decode_entry(buf_str(&message), &entry));
+		assert_true(access_log_decode_entry(buf_str(&message), false, &entry));
 		assert_true(str_eq_c(entry.checked_circuit, "eu/shop/circuit/payments"));
 		assert_true(str_eq_c(entry.path, "/pay"));
 		assert_true(entry.complete);
