@@ -200,12 +200,22 @@ class Balancer(Process):
             if self.is_closed.wait(self.observe_interval_s):
                 return
 
+    def haproxy_accepts_reload(self):
+        """HAProxy's master ignores the signal until some time after its worker serves calls."""
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text(encoding="ascii")
+        caught = int(re.search(r"SigCgt:\s*(\w+)", status)[1], 16)
+        return caught & 1 << (signal.SIGUSR2 - 1)
+
     def reload(self):
         if self.proxy == "envoy":
             successor = Process("envoy", [*self.argv, "--restart-epoch", "1"], self.log)
             self.stack.callback(successor.start().kill)
+        elif self.proxy == "haproxy":
+            wait_until(lambda: "Loading success" in self.log_text(), 60, self.log_text)
+            wait_until(self.haproxy_accepts_reload, 60, self.log_text)
+            self.send(signal.SIGUSR2)
         else:
-            self.send(signal.SIGUSR2 if self.proxy == "haproxy" else signal.SIGHUP)
+            self.send(signal.SIGHUP)
 
     def reached_replicas(self):
         """Returns the indexes of the replicas that ten calls reach, or [] if a call fails."""
