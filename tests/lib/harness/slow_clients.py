@@ -53,14 +53,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 self.server.release.wait()
             time.sleep(0.1 if name == "late" else 0)
             if name == "sized":
-                self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n" % LONG)
-                self.wfile.write(bytes(LONG))
+                self.respond_with_length(LONG, pause_s=0)
                 return
             if name == "kb":
-                size = 1000 * int(status)
-                self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n" % size)
-                time.sleep(0.02)
-                self.wfile.write(bytes(size))
+                self.respond_with_length(1000 * int(status), pause_s=0.02)
                 return
             size = {"short": 2, "long": LONG, "huge": HUGE}.get(name, 0)
             self.respond(500 if name == "500" else 200, size)
@@ -84,6 +80,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         for _ in range(size // LONG):
             self.wfile.write(chunk(LONG))
         self.wfile.write((chunk(size) if 0 < size < LONG else b"") + chunk(0))
+
+    def respond_with_length(self, size, pause_s):
+        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n" % size)
+        time.sleep(pause_s)
+        self.wfile.write(bytes(size))
 
     def log_message(self, *args):
         pass
