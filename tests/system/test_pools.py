@@ -17,7 +17,7 @@ import types
 
 import pytest
 from harness.fleet import assert_always, free_port, http_get, program, wait_until, write
-from harness.pool_helpers import Site, systemd
+from harness.pool_helpers import Site, systemd, wait_for_haproxy_master
 
 
 @contextlib.contextmanager
@@ -106,18 +106,8 @@ def observe_then_scale_out(fleet, site):
         site.wait_serving(0, 1, 2)
 
 
-def master_responds(site):
-    with socket.socket(socket.AF_UNIX) as master, contextlib.suppress(OSError):
-        master.settimeout(60)
-        master.connect(f"{site.folder}/master")
-        master.sendall(b"show proc\n")
-        return master.recv(1)
-    return False
-
-
 def reload_haproxy(site):
-    # The workers serve while the master still executes itself again, and ignores the signal.
-    wait_until(lambda: master_responds(site), 60, "HAProxy's master has started")
+    wait_for_haproxy_master(site.folder)
     loads = site.log_text().count("Loading success")
     site.send(signal.SIGUSR2)
     wait_until(lambda: site.log_text().count("Loading success") > loads, 60, "the reload")

@@ -15,7 +15,7 @@ import types
 from harness import peers
 from harness.faulty_service import CALL_S, REPLICAS, Service, call, run, send_load
 from harness.fleet import OK, SOURCE, Process, free_port, run_regent, wait_until, write
-from harness.pool_helpers import GUIDE
+from harness.pool_helpers import GUIDE, wait_for_haproxy_master
 
 # A name is the proxy and its form. The forms `guide` are those of the guide to process pools.
 CONFIGURATIONS = (
@@ -174,7 +174,8 @@ class Balancer(Process):
             return [peers.peer("envoy"), "-c", path, *flags]
         program = shutil.which(self.proxy, path="/usr/sbin") or peers.installed(self.proxy)
         if self.proxy == "haproxy":
-            return [program, "-W", "-db", "-n", "2000", "-f", write(self.folder, "config", text)]
+            flags = ["-W", "-S", f"{self.folder}/master", "-db", "-n", "2000"]
+            return [program, *flags, "-f", write(self.folder, "config", text)]
         kinds = "client_body", "proxy", "fastcgi", "uwsgi", "scgi"
         paths = "".join(f"{kind}_temp_path {self.folder}/{kind};" for kind in kinds)
         path = write(self.folder, "config", replace(text, "http {", "http {" + paths))
@@ -200,19 +201,12 @@ class Balancer(Process):
             if self.is_closed.wait(self.observe_interval_s):
                 return
 
-    def haproxy_accepts_reload(self):
-        """HAProxy's master ignores the signal until some time after its worker serves calls."""
-        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text(encoding="ascii")
-        caught = int(re.search(r"SigCgt:\s*(\w+)", status)[1], 16)
-        return caught & 1 << (signal.SIGUSR2 - 1)
-
     def reload(self):
         if self.proxy == "envoy":
             successor = Process("envoy", [*self.argv, "--restart-epoch", "1"], self.log)
             self.stack.callback(successor.start().kill)
         elif self.proxy == "haproxy":
-            wait_until(lambda: "Loading success" in self.log_text(), 60, self.log_text)
-            wait_until(self.haproxy_accepts_reload, 60, self.log_text)
+            wait_for_haproxy_master(self.folder)
             self.send(signal.SIGUSR2)
         else:
             self.send(signal.SIGHUP)

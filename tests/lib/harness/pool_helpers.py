@@ -6,6 +6,7 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -16,6 +17,23 @@ from harness import peers
 from harness.fleet import SOURCE, Process, free_ports, http_get, wait_until, write
 
 GUIDE = pathlib.Path(SOURCE, "src/docs/guides/process-pools.md").read_text(encoding="utf-8")
+
+
+def wait_for_haproxy_master(folder):
+    """Waits until the HAProxy with the master socket `folder`/master can be reloaded.
+
+    The workers serve while the master still executes itself again, and ignores the signal.
+    """
+
+    def responds():
+        with socket.socket(socket.AF_UNIX) as master, contextlib.suppress(OSError):
+            master.settimeout(60)
+            master.connect(f"{folder}/master")
+            master.sendall(b"show proc\n")
+            return master.recv(1)
+        return False
+
+    wait_until(responds, 60, "HAProxy's master has started")
 
 
 class Site(Process):
