@@ -79,8 +79,8 @@ times_faster() {
 engine_decisions() {
 	local name kind peer proto_floor mean_floor ratio data
 	tests/bench/engine/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
-	engine_policy proto "$top/tests/bench/engine/reference_policy.rego" data.proto.out \
-		proto.ndjson
+	rounds=$((REFERENCE_POLICY_ROUNDS * rounds)) engine_policy proto \
+		"$top/tests/bench/engine/reference_policy.rego" data.proto.out proto.ndjson
 	for name in "${ENGINE_POLICIES[@]}"; do
 		data=()
 		[ ! -e "engine/$name.json" ] || data=("engine/$name.json")
