@@ -79,7 +79,7 @@ times_faster() {
 engine_decisions() {
 	local name kind peer proto_floor mean_floor ratio data
 	tests/bench/engine/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
-	rounds=$((REFERENCE_POLICY_ROUNDS * rounds)) engine_policy proto \
+	rounds=$((STEADY_ROUNDS * rounds)) engine_policy proto \
 		"$top/tests/bench/engine/reference_policy.rego" data.proto.out proto.ndjson
 	for name in "${ENGINE_POLICIES[@]}"; do
 		data=()
