@@ -6,7 +6,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 language=${here##*/}
 top=$(realpath "$here/../../../../..")
 library=$top/contrib/clients/$language
-declare -A peer_versions=([python]=1 [node]=2 [java]=3)
+declare -A peer_versions=([python]=1 [node]=2 [java]=4)
 peer=$(realpath -m "${PEERS:-$top/build/peers}/$language-client-${peer_versions[$language]}")
 out=$(realpath -m "${1:?usage: $0 OUT}")
 mkdir -p "$out"
