@@ -14,7 +14,7 @@
 #include <string.h>
 
 enum { ENVELOPE_SIZE = 32 };
-static const char envelope_magic[8] = "RGSNAP\0\1";
+static const char envelope_magic[8] = { 'R', 'G', 'S', 'N', 'A', 'P', 0, 1 };
 
 static int
 on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf, void **result)

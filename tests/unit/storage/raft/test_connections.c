@@ -17,7 +17,7 @@
 #include "storage/raft/connections.h"
 #include "unit/storage/raft/reserved_port.h"
 
-static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
+static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "some cluster id";
 static uv_loop_t loop;
 static char base[64];
 

@@ -7,7 +7,7 @@
 #include "storage/raft/member_file.h"
 #include "unit/harness.h"
 
-static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
+static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "some cluster id";
 static char dir[64];
 static struct member member;
 static struct member_hello claim;
