@@ -8,12 +8,12 @@ AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/test
 	$(MICROHTTPD_CFLAGS) $(MSGPACK_CFLAGS) $(NGHTTP2_CFLAGS) $(SNAPPY_CFLAGS) $(TLS_CFLAGS) \
 	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS)
 # Fused multiply-add rounds differently, so decisions would depend on the processor.
-AM_CFLAGS = -std=c11 -ffp-contract=off -Wall -Wextra -Wshadow -Wstrict-prototypes \
+AM_CFLAGS = -std=c23 -ffp-contract=off -Wall -Wextra -Wshadow -Wstrict-prototypes \
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
 	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing \
 	$(HARDENING_CFLAGS) $(DEV_CFLAGS)
-# Only the adapter for RE2 is C++.
-AM_CXXFLAGS = $(RE2_CFLAGS) -std=c++17 -Wall -Wextra $(HARDENING_CFLAGS) $(DEV_CFLAGS)
+# Only the adapter for RE2 is C++. The standard comes after RE2's flags, which may name another.
+AM_CXXFLAGS = $(RE2_CFLAGS) -std=c++23 -Wall -Wextra $(HARDENING_CFLAGS) $(DEV_CFLAGS)
 AM_LDFLAGS = -Wl,--as-needed $(HARDENING_LDFLAGS) $(DEV_LDFLAGS)
 # Flags for libregent and for the subsystems that are linked into it.
 SHARED_CFLAGS = -fPIC -fvisibility=hidden

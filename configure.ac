@@ -6,11 +6,26 @@ AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([build-aux/m4])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dist-gzip dist-xz -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
+
+dnl REGENT_REQUIRE_COMPILER(LANGUAGE, COMMAND, VARIABLE) stops unless the compiler is recent.
+m4_define([REGENT_REQUIRE_COMPILER], [
+	AC_MSG_CHECKING([whether $2 is GCC 16, clang 22 or later])
+	AC_LANG_PUSH([$1])
+	AC_COMPILE_IFELSE([AC_LANG_SOURCE([[
+#if __GNUC__ < 16 && __clang_major__ < 22
+#error The compiler is too old.
+#endif
+int supported;]])], [AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])
+		AC_MSG_ERROR([Regent needs GCC 16 or later, or clang 22 or later, but $2 is \
+`$2 --version 2>&1 | sed 1q`: name another compiler in $3])])
+	AC_LANG_POP([$1])])
 AC_PROG_CC
+REGENT_REQUIRE_COMPILER([C], [$CC], [CC])
 dnl gcc and clang also compile C++. Using the same command for RE2's adapter keeps a cross
 dnl compiler, ccache and the sanitizers consistent.
 : "${CXX:=$CC}"
 AC_PROG_CXX
+REGENT_REQUIRE_COMPILER([C++], [$CXX], [CXX])
 AM_PROG_AR
 AC_CHECK_TOOL([OBJCOPY], [objcopy], [:])
 dnl Only libregent is a shared library; Makefile.am builds the others static.

@@ -123,7 +123,7 @@ tests_bench_harm_bench_circuit_harm_LDADD = $(DECISION_LIBS) -lm
 # The accelerated clock for soak_test.py. It is preloaded, so it omits DEV_CFLAGS.
 check_LTLIBRARIES += tests/bench/cluster/clock_speedup.la
 tests_bench_cluster_clock_speedup_la_SOURCES = tests/bench/cluster/clock_speedup.c
-tests_bench_cluster_clock_speedup_la_CFLAGS = -std=c11 -Wall -Wextra
+tests_bench_cluster_clock_speedup_la_CFLAGS = -std=c23 -Wall -Wextra
 tests_bench_cluster_clock_speedup_la_LIBTOOLFLAGS =
 tests_bench_cluster_clock_speedup_la_LDFLAGS = -module -avoid-version -shared -rpath /nowhere
 

@@ -46,6 +46,6 @@ check_LTLIBRARIES = tests/chaos/disk_faults.la
 tests_chaos_disk_faults_la_SOURCES = tests/chaos/disk_faults.c tests/chaos/disk_journal.c \
 	tests/chaos/disk_journal.h
 # Built without DEV_CFLAGS, because a sanitizer's runtime must be loaded first.
-tests_chaos_disk_faults_la_CFLAGS = -std=c11 -Wall -Wextra
+tests_chaos_disk_faults_la_CFLAGS = -std=c23 -Wall -Wextra
 tests_chaos_disk_faults_la_LIBTOOLFLAGS =
 tests_chaos_disk_faults_la_LDFLAGS = -module -avoid-version -shared -rpath /nowhere

@@ -7,8 +7,8 @@ from builds import make_text, make_variable
 from commands import BUILD, CPUS, HERE, TOP, progress, run
 from results import Result, failure, require_success
 
-# Each release of clang has other findings. Both Debian 12 and 13 have this one.
-CLANG = "clang-19"
+# Each release of clang has other warnings and findings, so all stages name this one.
+CLANG = "clang-22"
 
 # The shallow mode follows calls only into very small functions, and max-nodes limits the steps
 # per function. With the defaults, the analysis would take over two hours instead of ten minutes.

@@ -15,6 +15,7 @@ import subprocess
 import analyzer
 import gcov
 import selection
+from analyzer import CLANG
 from builds import configure, environment, make, make_variable, step
 from commands import BUILD, CPUS, HERE, PEERS, TOP, progress, run
 from results import Result, count_cases, count_test, failure
@@ -226,11 +227,11 @@ def fuzzers():
 
 def build_fuzz(_tier):
     """Build the fuzzers with clang, and check all code for clang's warnings."""
-    flags = ["CC=clang", "--enable-werror", "--enable-fuzz", "--enable-asan", "CFLAGS=-O1 -g1"]
+    flags = [f"CC={CLANG}", "--enable-werror", "--enable-fuzz", "--enable-asan", "CFLAGS=-O1 -g1"]
     yield from configure_and_make("fuzz", flags)
     yield make("fuzz", "make-fuzzers", [f"tests/fuzz/{name}" for name in fuzzers()])
     # The other tests are only parsed, so libtool has nothing to link.
-    parse_only = ["LIBTOOL=:", "CC=clang -fsyntax-only", "CXX=$(CC)", "check_LTLIBRARIES="]
+    parse_only = ["LIBTOOL=:", f"CC={CLANG} -fsyntax-only", "CXX=$(CC)", "check_LTLIBRARIES="]
     yield make("fuzz", "make-tests", ["check", "TESTS=", *parse_only])
 
 
@@ -399,20 +400,19 @@ def distcheck(_tier):
 
 def build_arm64(_tier):
     """Cross-compile the programs and the tests for arm64."""
+    # Debian's cross GCC is too old for C23, so clang compiles, with that GCC's runtime libraries.
     for command in (
-        [f"{TOP}/contrib/setup", "g++-aarch64-linux-gnu", "qemu-user"],
+        [f"{TOP}/contrib/setup", CLANG, "g++-aarch64-linux-gnu", "qemu-user"],
         [f"{HERE}/sysroot", "arm64", f"{BUILD}/arm64/sysroot"],
     ):
         yield step("sysroot", command, f"{BUILD}/arm64/sysroot.log")
     root = f"{BUILD}/arm64/sysroot/root"
     # Without shared libraries, no test is a libtool script, which qemu cannot run.
-    # The cross compiler finds mold only through -B.
     flags = [
         "--host=aarch64-linux-gnu",
         "--enable-werror",
         "--disable-shared",
-        f"CC=aarch64-linux-gnu-gcc --sysroot={root}",
-        "LDFLAGS=-B/usr/libexec/mold",
+        f"CC={CLANG} --target=aarch64-linux-gnu --gcc-toolchain=/usr --sysroot={root}",
         f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
         f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
         f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:{root}/usr/share/pkgconfig",

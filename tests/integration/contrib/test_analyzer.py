@@ -9,7 +9,7 @@ import pytest
 from harness import SOURCE
 
 pytestmark = pytest.mark.skipif(
-    not shutil.which("clang-19"), reason="the analyzer is missing: run contrib/setup clang-19"
+    not shutil.which("clang-22"), reason="the analyzer is missing: run contrib/setup clang-22"
 )
 
 TOP = pathlib.Path(SOURCE)

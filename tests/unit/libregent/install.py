@@ -111,7 +111,7 @@ class Prefix:
 def compilers():
     yield [*variable("CC").replace("ccache ", "").split(), "-std=c99"], "c"
     cc = variable("CC")
-    cxx = "clang++" if "clang" in cc else "g++"
+    cxx = "clang++-22" if "clang" in cc else "g++"
     if shutil.which(cxx):
         yield [cxx, "-std=c++11", "-Wno-maybe-uninitialized"] if cxx == "g++" else [
             cxx,
