@@ -3,7 +3,7 @@
 ACLOCAL_AMFLAGS = -I build-aux/m4
 
 AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/tests \
-	-I$(builddir) -I$(builddir)/src \
+	-I$(builddir) -I$(builddir)/src --embed-dir=$(builddir) \
 	$(ARCHIVE_CFLAGS) $(CMOCKA_CFLAGS) $(CRYPTO_CFLAGS) $(CURL_CFLAGS) $(SECCOMP_CFLAGS) \
 	$(MICROHTTPD_CFLAGS) $(MSGPACK_CFLAGS) $(NGHTTP2_CFLAGS) $(SNAPPY_CFLAGS) $(TLS_CFLAGS) \
 	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS)
@@ -31,7 +31,9 @@ dist_man_MANS =
 TESTS =
 EXTRA_DIST =
 BUILT_SOURCES =
-CLEANFILES =
+# The generated files that sources in src embed or include.
+generated_inputs =
+CLEANFILES = $(generated_inputs)
 DISTCLEANFILES =
 
 regentincludedir = $(includedir)/regent

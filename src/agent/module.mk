@@ -240,16 +240,13 @@ regent-agent.8: regent-agent$(EXEEXT)
 
 # The OpenAPI document is installed and served with the schemas of other files inlined.
 nodist_agent_schema_DATA = openapi.json
-nodist_src_agent_libagent_la_SOURCES = src/agent/openapi_text.c
 EXTRA_DIST += src/agent/server/openapi.json
-CLEANFILES += openapi.json src/agent/openapi_text.c
+generated_inputs += openapi.json
+$(src_agent_libagent_la_OBJECTS): | openapi.json
 openapi.json: src/agent/server/openapi.json $(dist_agent_schema_DATA)
 	$(AM_V_GEN)$(AWK) -F '"' '$$6 !~ /^\.\.\// { print; next } \
 	    { print $$1 "\"" $$2 "\":"; file = "$(srcdir)/src/agent/server/" $$6; \
 	      while ((getline line <file) > 0) if (line !~ /"[$$]schema"/) print $$1 line; \
 	      print $$1 "," }' $(srcdir)/src/agent/server/openapi.json >$@.new && mv $@.new $@
-src/agent/openapi_text.c: openapi.json
-	$(AM_V_GEN)$(MKDIR_P) src/agent && { echo 'const char agent_openapi_text[] ='; \
-	    sed 's/[\\"?]/\\&/g; s/.*/"&\\n"/' openapi.json; echo ';'; } >$@.new && mv $@.new $@
 
 EXTRA_DIST += src/agent/README.md

@@ -11,6 +11,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/clock.h \
 	src/base/control_chars.c \
 	src/base/control_chars.h \
+	src/base/embed.h \
 	src/base/err.c \
 	src/base/err.def \
 	src/base/err.h \

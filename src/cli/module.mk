@@ -250,16 +250,16 @@ dist_agent_schema_DATA = \
 	src/agent/ingest/schema/outcomes.json \
 	src/agent/ingest/schema/signals.json
 
-# Embeds the manual and the schemas in the program, as C string literals.
+# Writes a table with an #embed for each file, because no macro can expand to a directive.
 src/cli/texts.c: $(manual_files) $(cli_templates) $(dist_policy_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/kubernetes/crd_parts.yaml src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
-	    echo '#include "cli/manual/topics.h"'; \
+	    printf '#include "%s"\n' base/embed.h cli/manual/topics.h; \
 	    echo 'const struct topic_file topic_files[] = {'; \
 	    for file in $(filter-out %.mk,$^); do \
-		echo "{ \"$${file##*/}\", \"\""; \
-		sed 's/[\\"?]/\\&/g; s/.*/"&\\n"/' $$file; \
-		echo '},'; \
+		echo "{ \"$${file##*/}\", (const char *)(const unsigned char[]){"; \
+		echo "#embed <$$file> suffix(,)"; \
+		echo '0 } },'; \
 	    done; \
 	    echo '{ NULL, NULL } };'; } >$@.new && mv $@.new $@
 

@@ -270,10 +270,10 @@ dashboard_ui_files = \
 	src/controller/dashboard/ui/agents.js \
 	src/controller/dashboard/ui/api_client.js \
 	src/controller/dashboard/ui/app.js \
+	src/controller/dashboard/ui/bundle.sh \
 	src/controller/dashboard/ui/charts.js \
 	src/controller/dashboard/ui/cluster.js \
 	src/controller/dashboard/ui/detail.js \
-	src/controller/dashboard/ui/embed.sh \
 	src/controller/dashboard/ui/graph.js \
 	src/controller/dashboard/ui/index.html \
 	src/controller/dashboard/ui/overview.js \
@@ -283,11 +283,12 @@ dashboard_ui_files = \
 	src/controller/dashboard/ui/style.css \
 	src/controller/dashboard/ui/templates.js
 EXTRA_DIST += $(dashboard_ui_files)
-CLEANFILES += src/controller/dashboard/ui.inc
-$(src_controller_libcontroller_la_OBJECTS): | src/controller/dashboard/ui.inc
-src/controller/dashboard/ui.inc: $(dashboard_ui_files)
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(srcdir)/src/controller/dashboard/ui/embed.sh \
-		$(srcdir)/src/controller/dashboard/ui >$@.new && mv $@.new $@
+dashboard_page = src/controller/dashboard/page.html.gz src/controller/dashboard/page.inc
+generated_inputs += $(dashboard_page)
+$(src_controller_libcontroller_la_OBJECTS): | $(dashboard_page)
+$(dashboard_page): $(dashboard_ui_files)
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(srcdir)/src/controller/dashboard/ui/bundle.sh \
+		$(srcdir)/src/controller/dashboard/ui $(@F) >$@.new && mv $@.new $@
 
 sbin_PROGRAMS += regentd
 regentd_SOURCES = src/controller/main.c

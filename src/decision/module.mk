@@ -257,12 +257,9 @@ dist_policy_schema_DATA = \
 	src/decision/policy/schema/scaling-answer.json \
 	src/decision/policy/schema/scaling-input.json
 
-# Embeds the schemas for the static check, as rows of a name and a C string literal.
-CLEANFILES += src/decision/policy/schemas.inc
-$(src_decision_libdecision_la_OBJECTS): | src/decision/policy/schemas.inc
-src/decision/policy/schemas.inc: $(dist_policy_schema_DATA)
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && for file in $^; do \
-		echo "{ \"$$(basename $$file .json)\","; \
-		sed 's/^ *//; s/[\\"?]/\\&/g; s/.*/"&"/' $$file; \
-		echo '},'; \
-	done >$@.new && mv $@.new $@
+# The static check embeds the schemas without their indentation and line breaks.
+compact_schemas = $(dist_policy_schema_DATA:.json=.min.json)
+generated_inputs += $(compact_schemas)
+$(src_decision_libdecision_la_OBJECTS): | $(compact_schemas)
+$(compact_schemas): %.min.json: %.json
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && sed 's/^ *//' $< | tr -d '\n' >$@.new && mv $@.new $@

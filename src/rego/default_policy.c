@@ -1,14 +1,16 @@
 /* The built-in scaling policy, and the detection of modules that import it. */
 #include "rego/default_policy.h"
 
+#include "base/embed.h"
+
 /* The build generates the text from policies/scaling/scaling.rego. */
-static const char policy_text[] =
-#include "rego/default_policy.inc"
-    ;
+static const unsigned char policy_text[] = {
+#embed <src/rego/default_policy.rego> suffix(, 0)
+};
 
 const struct rego_source rego_default_policy = {
 	.file = REGO_DEFAULT_POLICY_FILE,
-	.text = { policy_text, sizeof(policy_text) - 1 },
+	.text = { (const char *)policy_text, sizeof(policy_text) - 1 },
 	.version = REGO_V1,
 };
 

@@ -317,10 +317,9 @@ src_rego_librego_la_SOURCES = \
 	src/rego/vm/vm.h \
 	src/rego/vm/with_scope.c
 
-# Embeds the default scaling policy as a C string literal, under its reserved package.
-CLEANFILES += src/rego/default_policy.inc
-$(src_rego_librego_la_OBJECTS): | src/rego/default_policy.inc
-src/rego/default_policy.inc: policies/scaling/scaling.rego
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && sed -e 's/^package scaling$$/package regent.scaling/' \
-		-e 's/[\\"?]/\\&/g; s/.*/"&\\n"/' $(srcdir)/policies/scaling/scaling.rego \
-		>$@.new && mv $@.new $@
+# The default scaling policy is embedded under its reserved package.
+generated_inputs += src/rego/default_policy.rego
+$(src_rego_librego_la_OBJECTS): | src/rego/default_policy.rego
+src/rego/default_policy.rego: policies/scaling/scaling.rego
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && sed 's/^package scaling$$/package regent.scaling/' \
+		$(srcdir)/policies/scaling/scaling.rego >$@.new && mv $@.new $@

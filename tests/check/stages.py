@@ -267,8 +267,7 @@ def analyze(_tier):
     """Run clang's static analyzer on all of src."""
     # With optimization, configure enables FORTIFY, which hides calls from the analyzer.
     yield configure("analyze", ["CFLAGS=-O0"])
-    generated = [name for name in make_variable("analyze", "CLEANFILES") if name.endswith(".inc")]
-    yield make("analyze", "make", generated)
+    yield make("analyze", "make", make_variable("analyze", "generated_inputs"))
     yield from analyzer.analyze_sources("analyze")
 
 

@@ -361,6 +361,15 @@ def includes_are_not_relative():
                 yield f"{path}:{number}: write the path from src/, without ../"
 
 
+def files_with_embed_include_its_header():
+    """Without base/embed.h, ccache misses a change of the embedded file."""
+    for path in files("src", "tests"):
+        headers = [header for _, header in includes(path)]
+        for number, line in code_lines(path):
+            if line.startswith("#embed") and "base/embed.h" not in headers:
+                yield f"{path}:{number}: include base/embed.h"
+
+
 def headers_have_no_include_cycle():
     graph = collections.defaultdict(set)
     for path, _, header in project_includes():
@@ -403,6 +412,7 @@ RULES = [
     cli_and_libregent_need_no_library_of_the_daemons,
     private_headers_stay_in_their_subsystem,
     includes_are_not_relative,
+    files_with_embed_include_its_header,
     headers_have_no_include_cycle,
     third_party_headers_stay_in_their_wrapper,
     only_the_top_file_names_the_daemon_struct,

@@ -13,6 +13,7 @@
 #include "agent/envoy/ext_authz.h"
 #include "agent/envoy/http_proxies.h"
 #include "agent/ingest/push_api.h"
+#include "base/embed.h"
 #include "base/scoped_name.h"
 #include "metrics/collect/collect.h"
 
@@ -220,13 +221,18 @@ serve_metrics(void *owner, const struct http_request *request, struct http_respo
 	metrics_render(listeners->runtime->metrics, &response->body);
 }
 
+/* The build inlines the schemas into the openapi.json of this folder. */
+static const unsigned char openapi_text[] = {
+#embed <openapi.json>
+};
+
 static void
 serve_openapi(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
 	UNUSED(request);
-	buf_add_c(&response->body, agent_openapi_text);
+	buf_add(&response->body, (const char *)openapi_text, sizeof(openapi_text));
 	agent_response_count(listeners->runtime->metrics, response);
 }
 

@@ -27,9 +27,6 @@ struct agent_listeners {
 	struct buf unix_address; /* Borrowed by `http_unix`. */
 };
 
-/* The OpenAPI document, which the build generates from openapi.json. */
-extern const char agent_openapi_text[];
-
 /* Returns the authentication settings that all listeners share. Borrows `address`. */
 struct http_listener_config agent_auth_config(struct agent_listeners *listeners,
     const char *address);

@@ -1,9 +1,14 @@
 /* Serves the dashboard's static assets: one gzip-compressed HTML page that is
  * embedded at build time, its icon, and its sign-in settings. They contain no
  * data and need no authentication. */
-#include "controller/dashboard/ui.inc"
+#include "base/embed.h"
 #include "controller/dashboard/dashboard.h"
+#include "controller/dashboard/page.inc"
 #include "controller/runtime/oidc.h"
+
+static const unsigned char page_gz[] = {
+#embed <src/controller/dashboard/page.html.gz>
+};
 
 static const struct http_field page_fields[] = {
 	{ "Content-Security-Policy", PAGE_POLICY },

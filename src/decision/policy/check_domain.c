@@ -3,14 +3,31 @@
 #include <math.h>
 
 #include "api/wire/wire.h"
+#include "base/embed.h"
 #include "base/typo_suggest.h"
 #include "decision/policy/check_internal.h"
 
-/* The build generates the rows from the files in schema/. */
+static const unsigned char circuit_answer[] = {
+#embed <src/decision/policy/schema/circuit-answer.min.json>
+};
+static const unsigned char circuit_input[] = {
+#embed <src/decision/policy/schema/circuit-input.min.json>
+};
+static const unsigned char scaling_answer[] = {
+#embed <src/decision/policy/schema/scaling-answer.min.json>
+};
+static const unsigned char scaling_input[] = {
+#embed <src/decision/policy/schema/scaling-input.min.json>
+};
+
 static const struct {
-	const char *name, *text;
+	const char *name;
+	struct str text;
 } schemas[] = {
-#include "decision/policy/schemas.inc"
+	{ "circuit-answer", { (const char *)circuit_answer, sizeof(circuit_answer) } },
+	{ "circuit-input", { (const char *)circuit_input, sizeof(circuit_input) } },
+	{ "scaling-answer", { (const char *)scaling_answer, sizeof(scaling_answer) } },
+	{ "scaling-input", { (const char *)scaling_input, sizeof(scaling_input) } },
 };
 
 struct value
@@ -20,8 +37,7 @@ check_schema_read(struct arena *arena, const char *name)
 
 	for (size_t i = 0; i < ARRAY_LEN(schemas); i++)
 		if (strcmp(schemas[i].name, name) == 0)
-			MUST(value_from_json(arena, str_from_c(schemas[i].text), NULL, &schema,
-				 NULL) == OK);
+			MUST(value_from_json(arena, schemas[i].text, NULL, &schema, NULL) == OK);
 	return schema;
 }
 

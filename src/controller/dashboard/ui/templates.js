@@ -1,6 +1,6 @@
 /* Escaping HTML templates, and formatting of times and numbers.
  *
- * The dashboard's scripts are concatenated in the order that embed.sh lists, and share one scope. All text goes through
+ * The dashboard's scripts are concatenated in the order that bundle.sh lists, and share one scope. All text goes through
  * html``, which prevents cross-site scripting from names, notes and reasons. There are no inline styles or handlers,
  * so that a strict Content-Security-Policy applies. */
 'use strict';
