@@ -8,6 +8,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -96,7 +97,7 @@ arena_array(struct arena *arena, size_t n, size_t size)
 {
 	size_t bytes;
 
-	MUST(!__builtin_mul_overflow(n, size, &bytes));
+	MUST(!ckd_mul(&bytes, n, size));
 	return arena_alloc(arena, bytes);
 }
 

@@ -1,6 +1,7 @@
 /* Capacity doubling for dynamic arrays. */
 #include "base/vec.h"
 
+#include <stdckdint.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -11,7 +12,7 @@ vec_next_cap(size_t cap, size_t item_size)
 {
 	size_t bytes;
 
-	MUST(!__builtin_mul_overflow(cap, 4 * item_size, &bytes));
+	MUST(!ckd_mul(&bytes, cap, 4 * item_size));
 	return cap == 0 ? VEC_FIRST : cap * 2;
 }
 

@@ -5,6 +5,7 @@
  * expression can allocate more than VALUE_DIGITS_MAX digits. */
 #include <assert.h>
 #include <gmp.h>
+#include <stdckdint.h>
 
 #include "value/number.h"
 
@@ -21,11 +22,11 @@ int64_arith(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
 {
 	switch (op) {
 	case VALUE_ADD:
-		return !__builtin_add_overflow(a, b, ret);
+		return !ckd_add(ret, a, b);
 	case VALUE_SUB:
-		return !__builtin_sub_overflow(a, b, ret);
+		return !ckd_sub(ret, a, b);
 	case VALUE_MUL:
-		return !__builtin_mul_overflow(a, b, ret);
+		return !ckd_mul(ret, a, b);
 	case VALUE_DIV: /* A zero quotient may be -0, which only floats represent. */
 		if (b == 0 || b == -1 || a == 0 || a % b != 0)
 			return false;

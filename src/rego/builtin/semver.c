@@ -1,5 +1,7 @@
 /* semver.compare and semver.is_valid: Semantic Versioning 2.0.0, with an
  * optional leading "v". */
+#include <stdckdint.h>
+
 #include "rego/builtin/helpers.h"
 
 struct semver {
@@ -44,8 +46,8 @@ read_number(struct str s, int64_t *ret)
 	if (!is_digits(s) || (s.len > 1 && s.p[0] == '0'))
 		return false;
 	for (i = 0; i < s.len; i++)
-		if (__builtin_mul_overflow(n, 10, &n) ||
-		    __builtin_add_overflow(n, s.p[i] - '0', &n))
+		if (ckd_mul(&n, n, 10) ||
+		    ckd_add(&n, n, s.p[i] - '0'))
 			return false;
 	*ret = n;
 	return true;

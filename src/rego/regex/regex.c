@@ -16,6 +16,7 @@
 
 #include <assert.h>
 #include <stdatomic.h>
+#include <stdckdint.h>
 
 #include "rego/regex/re2_adapter.h"
 #include "rego/regex/translate.h"
@@ -295,7 +296,7 @@ run_program(struct search *s, const struct re2_program *program, size_t end, siz
 
 	/* Two lists have up to one thread for each atom, with its own copy of the offsets. */
 	if (!budget->room(budget->owner, 2 * atoms * n * sizeof(char *)) ||
-	    __builtin_mul_overflow(byte_steps(s->regex->size, n), end - s->from + 1, &steps) ||
+	    ckd_mul(&steps, byte_steps(s->regex->size, n), end - s->from + 1) ||
 	    !budget->spend(budget->owner, start_steps + steps))
 		return ERR_LIMIT;
 	s->found = re2_search(program, s->text.p, end, s->from, s->captures, n);

@@ -1,6 +1,8 @@
 /* Inline operations on small operands, for the bytecode interpreter. */
 #pragma once
 
+#include <stdckdint.h>
+
 #include "rego/bytecode/packed_value.h"
 #include "rego/vm/internal.h"
 
@@ -34,9 +36,9 @@ is_in_order(unsigned mode, int64_t x, int64_t y)
 static inline bool
 checked_int_arith(enum value_arith op, int64_t a, int64_t b, int64_t *ret)
 {
-	return op == VALUE_ADD ? !__builtin_add_overflow(a, b, ret) :
-	    op == VALUE_SUB    ? !__builtin_sub_overflow(a, b, ret) :
-				 op == VALUE_MUL && !__builtin_mul_overflow(a, b, ret);
+	return op == VALUE_ADD ? !ckd_add(ret, a, b) :
+	    op == VALUE_SUB    ? !ckd_sub(ret, a, b) :
+				 op == VALUE_MUL && !ckd_mul(ret, a, b);
 }
 
 /* Returns true if `v` replaces `best` in a search for the minimum or maximum. */
