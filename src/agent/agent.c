@@ -400,12 +400,12 @@ agent_run(const struct agent_config *config, struct config_reloader *reloader, s
 	    config->http_address, config->socket);
 	net_loop_set_low_latency();
 	daemon_notify("READY=1");
-	IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
+	(void)uv_run(&agent.loop, UV_RUN_DEFAULT);
 
 	daemon_set_shutdown_step("close the components");
 	agent_close(&agent);
 	for (unsigned i = 0; i < CLOSE_ITERATIONS; i++)
-		IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_NOWAIT));
+		(void)uv_run(&agent.loop, UV_RUN_NOWAIT);
 	log_info("stopped");
 	/* A thread that nng leaked (see net/sp/endpoint.h) can block exit(). */
 	daemon_set_shutdown_step("run the exit handlers");
@@ -434,7 +434,7 @@ agent_run_embedded(const struct agent_config *config, agent_progress_fn *on_prog
 		struct net_timer *timer = net_timer_new(&agent.loop, on_progress_timer, &agent);
 
 		net_timer_start(timer, PROGRESS_MS, PROGRESS_MS);
-		IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
+		(void)uv_run(&agent.loop, UV_RUN_DEFAULT);
 		net_timer_free(timer);
 	}
 	agent_close(&agent);

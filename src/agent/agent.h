@@ -27,7 +27,7 @@
 /* Runs an agent until the process receives a stop signal, then shuts it down
  * gracefully. Notifies the service manager once the agent is ready. Returns an error
  * only if the agent cannot start. `config` must stay valid until the process exits. */
-MUST_CHECK enum err agent_run(const struct agent_config *config, struct config_reloader *reloader,
+[[nodiscard]] enum err agent_run(const struct agent_config *config, struct config_reloader *reloader,
     struct diag *diag);
 
 /* Receives the revision that the agent has applied, or 0 while it is catching up. */
@@ -36,5 +36,5 @@ typedef void agent_progress_fn(void *arg, uint64_t revision);
 /* Runs an agent on the calling thread without signal handlers, so that a load test
  * can run many agents in one process. Calls `on_progress` on that thread twice per
  * second. Returns only if the agent cannot start. */
-MUST_CHECK enum err agent_run_embedded(const struct agent_config *config,
+[[nodiscard]] enum err agent_run_embedded(const struct agent_config *config,
     agent_progress_fn *on_progress, void *arg, struct diag *diag);

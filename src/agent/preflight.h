@@ -6,5 +6,5 @@
 /* Validates what startup would after agent_config_check(), without binding, locking
  * or writing. With a `summary`, appends a description of the configuration, and also
  * rejects an expired certificate, which must not prevent a reload. */
-MUST_CHECK enum err agent_preflight(const struct agent_config *config, struct buf *summary,
+[[nodiscard]] enum err agent_preflight(const struct agent_config *config, struct buf *summary,
     struct diag *diag);

@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 #define POISON(p, n) ASAN_POISON_MEMORY_REGION(p, n)
 #define UNPOISON(p, n) ASAN_UNPOISON_MEMORY_REGION(p, n)
 enum { ARENA_GAP = 16 };
@@ -259,7 +259,7 @@ arena_printf(struct arena *arena, const char *fmt, ...)
 	if ((size_t)len < sizeof(small))
 		memcpy(text, small, (size_t)len + 1);
 	else
-		IGNORE_RESULT(vsnprintf(text, (size_t)len + 1, fmt, again));
+		(void)vsnprintf(text, (size_t)len + 1, fmt, again);
 	va_end(again);
 	return text;
 }

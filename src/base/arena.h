@@ -7,7 +7,6 @@
  * thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdckdint.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -15,7 +14,7 @@
 
 #include "base/macros.h"
 
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 #include <sanitizer/asan_interface.h>
 #endif
 
@@ -74,7 +73,7 @@ arena_alloc(struct arena *arena, size_t size)
 	size_t rounded = (size + ARENA_ALIGN - 1) & ~(size_t)(ARENA_ALIGN - 1);
 	char *p = arena->at;
 
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 	return arena_alloc_slow(arena, size);
 #endif
 	if (rounded < size || (size_t)(arena->end - p) < rounded)
@@ -117,14 +116,14 @@ arena_alloc_back(struct arena *arena, size_t size)
 {
 	size_t rounded = (size + sizeof(void *) - 1) & ~(sizeof(void *) - 1);
 
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 	rounded += ARENA_ALIGN; /* red zone */
 #endif
 	if (rounded < size || (size_t)(arena->end - arena->at) < rounded)
 		return arena_alloc_slow(arena, size);
 	arena->bytes += rounded;
 	arena->end -= rounded;
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 	ASAN_UNPOISON_MEMORY_REGION(arena->end, size);
 #endif
 	return arena->end;

@@ -1,8 +1,6 @@
 /* Locale-independent ASCII character classification. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Returns true for '0' to '9'. */
 static inline bool
 ascii_is_digit(int c)

@@ -5,7 +5,6 @@
  * and never reads a clock. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/str.h"

@@ -52,8 +52,8 @@ static PRINTF_LIKE(6, 0) void diag_fill(struct diag *diag, enum err e, const cha
 	diag->code = e;
 	diag->row = row;
 	diag->col = col;
-	IGNORE_RESULT(snprintf(diag->file, sizeof(diag->file), "%s", file == NULL ? "" : file));
-	IGNORE_RESULT(vsnprintf(diag->text, sizeof(diag->text), fmt, ap));
+	(void)snprintf(diag->file, sizeof(diag->file), "%s", file == NULL ? "" : file);
+	(void)vsnprintf(diag->text, sizeof(diag->text), fmt, ap);
 	/* Names can contain arbitrary bytes and truncation can split a
 	 * character, but consumers rely on valid UTF-8. */
 	utf8_sanitize(diag->file);
@@ -95,14 +95,14 @@ void
 diag_format(const struct diag *diag, char *out, size_t size)
 {
 	if (diag->file[0] != '\0' && diag->row != 0 && diag->col == 0)
-		IGNORE_RESULT(snprintf(out, size, "%s:%u: %s", diag->file, diag->row, diag->text));
+		(void)snprintf(out, size, "%s:%u: %s", diag->file, diag->row, diag->text);
 	else if (diag->file[0] != '\0' && diag->row != 0)
-		IGNORE_RESULT(snprintf(out, size, "%s:%u:%u: %s", diag->file, diag->row, diag->col,
-		    diag->text));
+		(void)snprintf(out, size, "%s:%u:%u: %s", diag->file, diag->row, diag->col,
+		    diag->text);
 	else if (diag->file[0] != '\0')
-		IGNORE_RESULT(snprintf(out, size, "%s: %s", diag->file, diag->text));
+		(void)snprintf(out, size, "%s: %s", diag->file, diag->text);
 	else if (diag->row != 0)
-		IGNORE_RESULT(snprintf(out, size, "%u:%u: %s", diag->row, diag->col, diag->text));
+		(void)snprintf(out, size, "%u:%u: %s", diag->row, diag->col, diag->text);
 	else
-		IGNORE_RESULT(snprintf(out, size, "%s", diag->text));
+		(void)snprintf(out, size, "%s", diag->text);
 }

@@ -35,7 +35,7 @@ fair_queue_push(struct fair_queue *queue, struct str name, struct fair_item *ite
 		lane->len = name.len;
 		memcpy(lane->name, name.p, name.len);
 		TAILQ_INIT(&lane->items);
-		IGNORE_RESULT(map_put(&queue->lanes, str_from(lane->name, lane->len), lane));
+		(void)map_put(&queue->lanes, str_from(lane->name, lane->len), lane);
 	}
 	if (TAILQ_EMPTY(&lane->items))
 		TAILQ_INSERT_TAIL(&queue->turns, lane, link);
@@ -66,7 +66,7 @@ fair_queue_remove(struct fair_queue *queue, struct fair_item *item)
 	item->running = false;
 	if (!TAILQ_EMPTY(&lane->items) || lane->n_running != 0)
 		return;
-	IGNORE_RESULT(map_delete(&queue->lanes, str_from(lane->name, lane->len)));
+	(void)map_delete(&queue->lanes, str_from(lane->name, lane->len));
 	mem_free(lane);
 }
 

@@ -199,7 +199,7 @@ file_write_temp(const char *temp_path, mode_t mode, const void *p, size_t len, s
 
 	/* With O_EXCL, this prevents writing to a planted file or through a
 	 * symbolic link. */
-	IGNORE_RESULT(unlink(temp_path));
+	(void)unlink(temp_path);
 	fd = open(temp_path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return file_fail(diag, temp_path);
@@ -219,7 +219,7 @@ file_replace(const char *path, mode_t mode, const void *p, size_t len, struct di
 
 	if (snprintf(temp_path, sizeof(temp_path), "%s.new", path) >= (int)sizeof(temp_path))
 		return err_at(diag, ERR_LIMIT, path, 0, 0, "path too long");
-	IGNORE_RESULT(snprintf(parent, sizeof(parent), "%s", path));
+	(void)snprintf(parent, sizeof(parent), "%s", path);
 	e = file_write_temp(temp_path, mode, p, len, diag);
 	if (e != OK)
 		goto out;
@@ -229,7 +229,7 @@ file_replace(const char *path, mode_t mode, const void *p, size_t len, struct di
 	}
 	return file_sync_dir(dirname(parent), diag);
 out:
-	IGNORE_RESULT(unlink(temp_path));
+	(void)unlink(temp_path);
 	return e;
 }
 
@@ -255,7 +255,7 @@ file_make_dir(const char *path, struct diag *diag)
 
 	if (mkdir(path, 0700) != 0)
 		return errno == EEXIST ? OK : file_fail(diag, path);
-	IGNORE_RESULT(snprintf(copy, sizeof(copy), "%s", path));
+	(void)snprintf(copy, sizeof(copy), "%s", path);
 	parent = dirname(copy);
 	/* A parent that may be written but not read cannot be opened for a sync. */
 	return access(parent, R_OK) == 0 ? file_sync_dir(parent, diag) : OK;
@@ -304,6 +304,6 @@ file_close_others(int keep)
 	int first = MAX(keep, STDERR_FILENO) + 1;
 
 	if (keep > STDERR_FILENO + 1)
-		IGNORE_RESULT(close_range(STDERR_FILENO + 1, (unsigned)keep - 1, 0));
-	IGNORE_RESULT(close_range((unsigned)first, ~0U, 0));
+		(void)close_range(STDERR_FILENO + 1, (unsigned)keep - 1, 0);
+	(void)close_range((unsigned)first, ~0U, 0);
 }

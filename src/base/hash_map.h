@@ -4,7 +4,6 @@
  * insertion order, so the seed never affects results. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

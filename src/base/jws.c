@@ -135,11 +135,11 @@ read_key(struct str text, bool private_only)
 	if (!private_only)
 		key = PEM_read_bio_PUBKEY(bio, NULL, no_password, NULL);
 	if (key == NULL) {
-		IGNORE_RESULT(BIO_reset(bio));
+		(void)BIO_reset(bio);
 		key = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
 	}
 	if (key == NULL && !private_only) {
-		IGNORE_RESULT(BIO_reset(bio));
+		(void)BIO_reset(bio);
 		certificate = PEM_read_bio_X509(bio, NULL, no_password, NULL);
 		if (certificate != NULL)
 			key = X509_get_pubkey(certificate);
@@ -159,7 +159,7 @@ has_curve(EVP_PKEY *key, const char *curve)
 }
 
 /* Parses `text` and checks that the key matches the algorithm. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 parse_key(const struct jws_alg *alg, struct str text, bool private_only, struct jws_key *ret,
     struct diag *diag)
 {

@@ -26,18 +26,18 @@ const struct jws_alg *jws_alg_find(struct str name);
 /* Appends the raw signature of `input` to `out`. `key` is a PEM private key or
  * an HMAC secret. Returns ERR_REFUSED if the key is invalid or does not match
  * the algorithm, and ERR_LIMIT if it is too long. */
-MUST_CHECK enum err jws_sign(const struct jws_alg *alg, struct str key, struct str input,
+[[nodiscard]] enum err jws_sign(const struct jws_alg *alg, struct str key, struct str input,
     struct buf *out, struct diag *diag);
 /* Verifies `signature` over `input`. `key` is a PEM public key, private key or
  * certificate, or an HMAC secret. Returns ERR_REFUSED for a bad key or
  * signature. */
-MUST_CHECK enum err jws_verify(const struct jws_alg *alg, struct str key, struct str input,
+[[nodiscard]] enum err jws_verify(const struct jws_alg *alg, struct str key, struct str input,
     struct str signature, struct diag *diag);
 
 /* Works like jws_sign() with a parsed key. An ECDSA key on a different curve
  * than the algorithm specifies is accepted and used with the algorithm's
  * digest. */
-MUST_CHECK enum err jws_sign_with(const struct jws_alg *alg, const struct jws_key *key,
+[[nodiscard]] enum err jws_sign_with(const struct jws_alg *alg, const struct jws_key *key,
     struct str input, struct buf *out, struct diag *diag);
 /* Returns true if the key matches the algorithm and the signature is valid.
  * `lax` allows any PSS salt length and unpadded ECDSA integers. */
@@ -53,4 +53,4 @@ void jws_encode(struct str bytes, struct buf *out);
 
 /* Decodes unpadded base64url and appends the bytes. Returns ERR_SYNTAX, with
  * `out` unchanged, for invalid input. */
-MUST_CHECK enum err jws_decode(struct str text, struct buf *out);
+[[nodiscard]] enum err jws_decode(struct str text, struct buf *out);

@@ -141,7 +141,7 @@ append_token(struct writer *out, struct str text, bool allow_spaces)
 			escape[1] = text.p[i] == '\n' ? 'n' : text.p[i];
 		} else if (n_control != 0) {
 			i += n_control - 1;
-			IGNORE_RESULT(snprintf(escape, sizeof(escape), "\\u%04x", (uint16_t)rune));
+			(void)snprintf(escape, sizeof(escape), "\\u%04x", (uint16_t)rune);
 		}
 		if (!append(out, str_from_c(escape), 2))
 			break;
@@ -204,7 +204,7 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 
 	assert(size >= 16);
 	va_copy(copy, ap);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, copy));
+	(void)vsnprintf(text, sizeof(text), fmt, copy);
 	va_end(copy);
 	redact_urls(text);
 	len = strlen(text);
@@ -282,7 +282,7 @@ append_header(struct writer *line, enum log_level level)
 
 	clock_format_rfc3339(ms / 1000 * NS_PER_S, time);
 	len = strlen(time) - 1; /* Overwrite the Z. */
-	IGNORE_RESULT(snprintf(time + len, sizeof(time) - len, ".%03uZ", (unsigned)(ms % 1000)));
+	(void)snprintf(time + len, sizeof(time) - len, ".%03uZ", (unsigned)(ms % 1000));
 	return append_field(line, STR("time"), str_from_c(time)) &&
 	    append_field(line, STR("level"), str_from_c(level_names[level])) &&
 	    (!line->json || append_field(line, STR("program"), str_from_c(log_state.program)));
@@ -359,7 +359,7 @@ log_line(enum log_level level, const char *fmt, ...)
 	va_start(ap, fmt);
 	log_vformat(record, sizeof(record), fmt, ap);
 	va_end(ap);
-	IGNORE_RESULT(write_record(level, record));
+	(void)write_record(level, record);
 }
 
 void

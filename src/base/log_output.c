@@ -48,7 +48,7 @@ write_lines(const char *text, size_t len)
 			len -= (size_t)n;
 			queue.finished += (size_t)n;
 		} else if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
-			IGNORE_RESULT(poll(&(struct pollfd){ STDERR_FILENO, POLLOUT, 0 }, 1, -1));
+			(void)poll(&(struct pollfd){ STDERR_FILENO, POLLOUT, 0 }, 1, -1);
 		} else {
 			break;
 		}
@@ -121,7 +121,7 @@ log_output_flush(void)
 	for (unsigned ms = 0; ms < LOG_FLUSH_MS; ms++) {
 		if (queue.finished >= end)
 			return;
-		IGNORE_RESULT(poll(NULL, 0, 1));
+		(void)poll(NULL, 0, 1);
 	}
 	queue.stalled_at = queue.finished;
 }
@@ -154,7 +154,7 @@ static void
 restore_handlers(void)
 {
 	for (size_t i = 0; i < ARRAY_LEN(fatal_signals); i++)
-		IGNORE_RESULT(sigaction(fatal_signals[i], &queue.previous[i], NULL));
+		(void)sigaction(fatal_signals[i], &queue.previous[i], NULL);
 }
 
 /* Flushes, and passes the signal on. A fault recurs when the handler returns. */
@@ -165,7 +165,7 @@ on_fatal_signal(int number, siginfo_t *info, void *context)
 	log_output_flush();
 	restore_handlers();
 	if (info->si_code <= 0)
-		IGNORE_RESULT(raise(number));
+		(void)raise(number);
 }
 
 /* A child has no writer thread, and may have inherited a held lock. */
@@ -203,7 +203,7 @@ log_output_start(void)
 	MUST(sigfillset(&all) == 0 && pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
 	MUST(pthread_create(&thread, NULL, run_writer, NULL) == 0);
 	MUST(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
-	IGNORE_RESULT(pthread_setname_np(thread, "log-writer"));
+	(void)pthread_setname_np(thread, "log-writer");
 	MUST(pthread_detach(thread) == 0);
 	MUST(pthread_atfork(NULL, NULL, on_fork_child) == 0 && atexit(log_output_flush) == 0);
 	for (size_t i = 0; i < ARRAY_LEN(fatal_signals); i++)

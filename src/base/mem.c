@@ -28,7 +28,7 @@ must_failed(const char *expression, const char *file, int line)
 	abort();
 }
 
-static NORETURN void
+[[noreturn]] static void
 mem_exhausted(size_t size)
 {
 	fprintf(stderr, "out of memory: cannot allocate %zu bytes\n", size);
@@ -52,7 +52,7 @@ mem_alloc(size_t size)
  * fragment the heap. A few are cached, because periodic policy evaluation
  * allocates and frees them repeatedly and the kernel must zero each new
  * mapping. */
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 
 static void *
 huge_map(void)
@@ -96,7 +96,7 @@ huge_map(void)
 	if (before != 0)
 		MUST(munmap(p, before) == 0);
 	MUST(munmap(p + before + MEM_HUGE, MEM_HUGE - before) == 0);
-	IGNORE_RESULT(madvise(p + before, MEM_HUGE, MADV_HUGEPAGE));
+	(void)madvise(p + before, MEM_HUGE, MADV_HUGEPAGE);
 	return p + before;
 }
 
@@ -149,8 +149,8 @@ mem_tune_for_daemon(void)
 	enum { MMAP_THRESHOLD = 1 << 20, TRIM_THRESHOLD = 4 << 20 };
 
 	/* Sanitizers replace the allocator and reject these options. */
-	IGNORE_RESULT(mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD) == 0 ||
-	    mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD) == 0);
+	(void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
+	(void)mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD);
 #endif
 }
 

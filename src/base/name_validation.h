@@ -6,8 +6,6 @@
  * and later code trusts it. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/err.h"
 #include "base/str.h"
 
@@ -26,5 +24,5 @@ enum {
 bool name_is_valid(enum name_kind kind, struct str name);
 /* Validates `name`. Returns ERR_INVAL with a message that refers to it as
  * `label`, for example "agent id". */
-MUST_CHECK enum err name_check(enum name_kind kind, struct str name, const char *label,
+[[nodiscard]] enum err name_check(enum name_kind kind, struct str name, const char *label,
     struct diag *diag);

@@ -41,12 +41,12 @@ namespace_share_refuse(const struct namespace_share *share, struct str namespace
 	char text[DIAG_TEXT_MAX];
 
 	if (namespace.len == 0)
-		IGNORE_RESULT(snprintf(text, sizeof(text), "the limit of %" PRIu64 " %s is reached",
-		    share->capacity, share->resource));
+		(void)snprintf(text, sizeof(text), "the limit of %" PRIu64 " %s is reached",
+		    share->capacity, share->resource);
 	else
-		IGNORE_RESULT(snprintf(text, sizeof(text),
+		(void)snprintf(text, sizeof(text),
 		    "namespace " STR_FMT " has used its share of the %" PRIu64 " %s",
-		    STR_ARG(namespace), share->capacity, share->resource));
+		    STR_ARG(namespace), share->capacity, share->resource);
 	if (share->observer.fn != NULL)
 		share->observer.fn(share->observer.arg, namespace, text);
 	return err_set(diag, ERR_BUSY, "%s", text);
@@ -75,8 +75,8 @@ namespace_share_add(struct namespace_share *share, struct str namespace, uint64_
 	if (holder == NULL) {
 		holder = mem_zalloc(sizeof(*holder) + namespace.len);
 		memcpy(holder->name, namespace.p, namespace.len);
-		IGNORE_RESULT(map_put(&share->holders, str_from(holder->name, namespace.len),
-		    holder));
+		(void)map_put(&share->holders, str_from(holder->name, namespace.len),
+		    holder);
 	}
 	holder->used += n;
 }

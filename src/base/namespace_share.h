@@ -29,7 +29,7 @@ bool namespace_share_has_room(const struct namespace_share *share, struct str na
     uint64_t n);
 
 /* Returns OK if `namespace` may hold `n` more, and otherwise namespace_share_refuse(). */
-MUST_CHECK enum err namespace_share_check(const struct namespace_share *share, struct str namespace,
+[[nodiscard]] enum err namespace_share_check(const struct namespace_share *share, struct str namespace,
     uint64_t n, struct diag *diag);
 
 /* Tells the observer that `namespace` gets no more, and returns ERR_BUSY with the reason. */
@@ -40,7 +40,7 @@ enum err namespace_share_refuse(const struct namespace_share *share, struct str 
 void namespace_share_add(struct namespace_share *share, struct str namespace, uint64_t n);
 
 /* Checks and adds `n`. Adds nothing after an error. */
-MUST_CHECK enum err namespace_share_acquire(struct namespace_share *share, struct str namespace,
+[[nodiscard]] enum err namespace_share_acquire(struct namespace_share *share, struct str namespace,
     uint64_t n, struct diag *diag);
 
 /* Returns `n` of what `namespace` holds. */

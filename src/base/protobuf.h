@@ -19,7 +19,6 @@
  *   proto_end(&out, status); */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/str.h"

@@ -1,8 +1,6 @@
 /* Redaction of secrets in URLs and process arguments. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/arena.h"
 
 /* Overwrites with '*' the credentials of every URL in `text`: the user

@@ -31,4 +31,4 @@ void sha256_free(struct sha256 *sha); /* Accepts NULL. */
 /* Writes lowercase hexadecimal and a NUL. `out` must hold 2 * len + 1 bytes. */
 void hex_encode(const void *p, size_t len, char *out);
 /* Decodes exactly 2 * len hexadecimal digits, or returns ERR_SYNTAX. */
-MUST_CHECK enum err hex_decode(struct str hex, void *out, size_t len);
+[[nodiscard]] enum err hex_decode(struct str hex, void *out, size_t len);

@@ -170,7 +170,7 @@ buf_vprintf(struct buf *buf, const char *fmt, va_list ap)
 	assert(len >= 0);
 	if ((size_t)len >= room) {
 		buf_reserve(buf, (size_t)len + 1);
-		IGNORE_RESULT(vsnprintf(buf->data + buf->len, (size_t)len + 1, fmt, again));
+		(void)vsnprintf(buf->data + buf->len, (size_t)len + 1, fmt, again);
 	}
 	buf->len += (size_t)len;
 	va_end(again);
@@ -199,7 +199,7 @@ buf_take(struct buf *buf)
 {
 	char *data;
 
-	IGNORE_RESULT(buf_cstr(buf));
+	(void)buf_cstr(buf);
 	data = buf->data;
 	*buf = (struct buf){ 0 };
 	return data;

@@ -154,7 +154,7 @@ series_get_or_create(struct metrics *metrics, enum metric_id id, const char *lab
 	series = mem_zalloc(sizeof(*series) + n_counts * sizeof(series->counts[0]) + key.len + 1);
 	series->since_ns = clock_wall_ns();
 	key.p = memcpy(series->counts + n_counts, buf_cstr(&metrics->key), key.len);
-	IGNORE_RESULT(map_put(&metrics->series[id], key, series));
+	(void)map_put(&metrics->series[id], key, series);
 	metrics->n++;
 	return series;
 }

@@ -5,8 +5,6 @@
  * manual. A registry is not thread-safe; use it on the event loop thread only. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/base.h"
 
 enum metric_id {

@@ -526,7 +526,7 @@ intern_lines(struct lines *lines, struct str text)
 		if (index == 0) {
 			avec_push(lines->arena, &lines->all, line);
 			index = lines->all.n;
-			IGNORE_RESULT(map_put(&lines->indexes, line, (void *)(uintptr_t)index));
+			(void)map_put(&lines->indexes, line, (void *)(uintptr_t)index);
 		}
 		avec_push(lines->arena, &runes, (uint32_t)index - 1);
 		text = str_from(text.p + len, text.len - len);

@@ -137,7 +137,7 @@ scan_time(struct scan *s, int32_t *ret)
 	if (scan_char(s, '-'))
 		sign = -1;
 	else
-		IGNORE_RESULT(scan_char(s, '+'));
+		(void)scan_char(s, '+');
 	if (!scan_int(s, RULE_HOURS_MAX, &h))
 		return false;
 	if (scan_char(s, ':') && !scan_int(s, 59, &m))
@@ -331,7 +331,7 @@ read_block(struct tz *tz, struct bytes *b, const struct header *h, size_t width)
 	indexes = consume(b, h->time);
 	types = consume(b, h->type * 6);
 	chars = consume(b, h->chars);
-	IGNORE_RESULT(consume(b, h->leap * (width + 4) + h->isstd + h->isut));
+	(void)consume(b, h->leap * (width + 4) + h->isstd + h->isut);
 	if (b->short_read)
 		return false;
 	tz->n = h->time;

@@ -2,7 +2,6 @@
  * Thread-safe, because the C library's global time zone state is not used. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/err.h"
@@ -28,10 +27,10 @@ struct tz_offset {
  * and "UTC" need no file. Returns ERR_INVAL for a name that could escape the
  * directory, ERR_NOTFOUND or ERR_CORRUPT, with Go's messages. The caller frees
  * the zone. */
-MUST_CHECK enum err tz_load(struct str name, struct tz **ret, struct diag *diag);
+[[nodiscard]] enum err tz_load(struct str name, struct tz **ret, struct diag *diag);
 /* Parses the contents of a TZif file, or returns ERR_CORRUPT. The caller frees
  * the zone. */
-MUST_CHECK enum err tz_parse(struct str bytes, struct tz **ret, struct diag *diag);
+[[nodiscard]] enum err tz_parse(struct str bytes, struct tz **ret, struct diag *diag);
 void tz_free(struct tz *tz); /* Accepts NULL. */
 
 enum { TZ_CACHE_MAX = 64 };

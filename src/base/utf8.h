@@ -2,7 +2,6 @@
  * above U+10FFFF are invalid. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

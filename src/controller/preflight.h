@@ -6,8 +6,8 @@
 /* Validates what startup would after controller_config_check(), without binding, locking
  * or writing. With a `summary`, appends a description of the configuration, and also
  * rejects an expired certificate, which must not prevent a reload. */
-MUST_CHECK enum err controller_preflight(const struct controller_config *config,
+[[nodiscard]] enum err controller_preflight(const struct controller_config *config,
     struct buf *summary, struct diag *diag);
 
 /* Returns ERR_UNSUPPORTED unless libraft and nng have the versions of the build. */
-MUST_CHECK enum err controller_check_libraries(struct diag *diag);
+[[nodiscard]] enum err controller_check_libraries(struct diag *diag);

@@ -74,8 +74,8 @@ restrict_syscalls(void)
 	MUST(filter != NULL);
 	/* Each architecture has only some of these calls. */
 	for (size_t i = 0; i < ARRAY_LEN(allowed_syscalls); i++)
-		IGNORE_RESULT(seccomp_rule_add(filter, SCMP_ACT_ALLOW,
-		    seccomp_syscall_resolve_name(allowed_syscalls[i]), 0));
+		(void)seccomp_rule_add(filter, SCMP_ACT_ALLOW,
+		    seccomp_syscall_resolve_name(allowed_syscalls[i]), 0);
 	for (size_t i = 0; i < ARRAY_LEN(conditional); i++)
 		MUST(seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, conditional[i].number, 1,
 			 &conditional[i].condition) == 0);
@@ -112,7 +112,7 @@ confine_forbid_lock_waits(void)
 	const struct sock_fprog program = { ARRAY_LEN(code), code };
 
 	MUST(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0);
-	IGNORE_RESULT(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program));
+	(void)prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program);
 }
 
 const char *

@@ -8,7 +8,6 @@
  * Call these functions on the main thread, which runs the event loop. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "net/pki/pki.h"
@@ -99,13 +98,13 @@ enum config_result config_load(const struct config_program *program, int argc, c
     struct arena *arena, void *config, const char **ret_subcommand, struct diag *diag);
 /* Works like config_load() in a running daemon. It prints nothing, and rejects a file
  * that cannot be read twice, such as a pipe. */
-MUST_CHECK enum err config_load_again(const struct config_program *program, int argc, char **argv,
+[[nodiscard]] enum err config_load_again(const struct config_program *program, int argc, char **argv,
     struct arena *arena, void *config, struct diag *diag);
 /* Appends a commented example configuration file. */
 void config_example(const struct config_program *program, struct buf *out);
 
 /* Flushes the log and calls _exit(). Any thread or signal handler may call it. */
-NORETURN void daemon_exit(int status);
+[[noreturn]] void daemon_exit(int status);
 /* Applies the validated keys log-format and verbose. */
 void daemon_configure_log(const char *format_name, bool verbose);
 

@@ -242,7 +242,7 @@ on_response(void *data, const struct http_reply *reply)
 	struct otlp_exporter *export = data;
 	char status[32];
 
-	IGNORE_RESULT(snprintf(status, sizeof(status), "HTTP status %u", reply->status));
+	(void)snprintf(status, sizeof(status), "HTTP status %u", reply->status);
 	if (reply->e != OK) {
 		fail(export, reply->text);
 	} else if (reply->status / 100 != 2) {

@@ -28,12 +28,12 @@ struct otlp_resource { /* OTLP resource attributes. The exporter copies them. */
 struct otlp_exporter;
 
 /* Returns the error that otlp_exporter_new() would. */
-MUST_CHECK enum err otlp_exporter_check(const struct otlp_exporter_config *config,
+[[nodiscard]] enum err otlp_exporter_check(const struct otlp_exporter_config *config,
     struct diag *diag);
 
 /* Starts the exporter, or stores NULL in `*ret` if no URL is configured.
  * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or credential file. */
-MUST_CHECK enum err otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
+[[nodiscard]] enum err otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
     const struct otlp_resource *resource, const struct metrics *metrics, struct otlp_exporter **ret,
     struct diag *diag);
 

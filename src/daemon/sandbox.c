@@ -43,7 +43,7 @@ sandbox_limit_cpu(unsigned seconds)
 		.rlim_max = RLIM_INFINITY,
 	};
 
-	IGNORE_RESULT(setrlimit(RLIMIT_CPU, &limit));
+	(void)setrlimit(RLIMIT_CPU, &limit);
 }
 
 /* Makes SIGALRM kill this process after `ms` milliseconds. */
@@ -69,7 +69,7 @@ limit_memory(void)
 	if (fscanf(file, "%lu", &pages) == 1 && LIMITS_MEMORY) {
 		limit.rlim_cur = (rlim_t)pages * (rlim_t)sysconf(_SC_PAGESIZE) +
 		    LIMIT_SANDBOX_BYTES;
-		IGNORE_RESULT(setrlimit(RLIMIT_AS, &limit));
+		(void)setrlimit(RLIMIT_AS, &limit);
 	}
 	fclose(file);
 }
@@ -81,12 +81,12 @@ limit_child(const struct sandbox_limits *limits)
 	const struct rlimit none = { 0 };
 	sigset_t no_signals;
 
-	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGKILL));
+	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGTERM, SIG_DFL); /* Drop the parent's handlers and its signal mask. */
 	signal(SIGINT, SIG_DFL);
 	MUST(sigemptyset(&no_signals) == 0 && sigprocmask(SIG_SETMASK, &no_signals, NULL) == 0);
 	signal(SIGHUP, SIG_IGN); /* A reload may be signaled to the whole process group. */
-	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
+	(void)setrlimit(RLIMIT_CORE, &none);
 	IGNORE_RESULT(nice(limits->nice));
 	limit_wall_time(limits->wall_ms);
 	sandbox_limit_cpu(limits->cpu_s);
@@ -139,7 +139,7 @@ sandbox_serve(const char *name, sandbox_fn *fn)
 
 	if (strcmp(program_invocation_name, name) != 0)
 		return;
-	IGNORE_RESULT(prctl(PR_SET_NAME, name));
+	(void)prctl(PR_SET_NAME, name);
 	input.len = (size_t)lseek(STDIN_FILENO, 0, SEEK_END);
 	input.p = mmap(NULL, input.len, PROT_READ, MAP_PRIVATE, STDIN_FILENO, 0);
 	if (input.p == MAP_FAILED)
@@ -153,7 +153,7 @@ sandbox_serve_stream(const char *name, sandbox_fn *fn)
 {
 	if (strcmp(program_invocation_name, name) != 0)
 		return;
-	IGNORE_RESULT(prctl(PR_SET_NAME, name));
+	(void)prctl(PR_SET_NAME, name);
 	mem_tune_for_daemon();
 	run_confined(fn, NULL, tz_database_dir());
 }
@@ -176,7 +176,7 @@ fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits, int inp
 		.pid = fork(),
 		.deadline_ns = clock_mono_ns() + (int64_t)limits->wall_ms * NS_PER_MS };
 	if (sandbox->pid == 0) {
-		IGNORE_RESULT(dup2(input_fd, STDIN_FILENO));
+		(void)dup2(input_fd, STDIN_FILENO);
 		MUST(dup2(fds[1], STDOUT_FILENO) >= 0);
 		/* Connections and other sandboxes' pipes must close when the
 		 * parent closes them. */
@@ -303,7 +303,7 @@ sandbox_wait(struct sandbox *sandbox, struct buf *output)
 		output->len += n > 0 ? (size_t)n : 0;
 	}
 	if (!in_time)
-		IGNORE_RESULT(kill(sandbox->pid, SIGKILL));
+		(void)kill(sandbox->pid, SIGKILL);
 	while (waitpid(sandbox->pid, &status, 0) < 0 && errno == EINTR)
 		;
 	close(sandbox->fd);

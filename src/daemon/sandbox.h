@@ -51,14 +51,14 @@ enum sandbox_result {
  * descriptors with the caller, and can read no files but time zones. It passes
  * the non-empty `input` to the function that sandbox_serve() has for `name`.
  * Returns ERR_IO on failure. After success, call sandbox_wait(). */
-MUST_CHECK enum err sandbox_exec(struct sandbox *sandbox, const char *name, struct str input,
+[[nodiscard]] enum err sandbox_exec(struct sandbox *sandbox, const char *name, struct str input,
     const struct sandbox_limits *limits, struct diag *diag);
 /* If sandbox_exec() started this process as `name`, calls `fn` with a pointer to
  * the input's `struct str`, and exits. Call it before anything else runs. */
 void sandbox_serve(const char *name, sandbox_fn *fn);
 /* Works like sandbox_exec(), for an input that is too large for memory. The child
  * reads from its standard input what sandbox_send() writes, until sandbox_wait(). */
-MUST_CHECK enum err sandbox_exec_stream(struct sandbox *sandbox, const char *name,
+[[nodiscard]] enum err sandbox_exec_stream(struct sandbox *sandbox, const char *name,
     const struct sandbox_limits *limits, struct diag *diag);
 /* Works like sandbox_serve(), for sandbox_exec_stream(). `fn` gets NULL as its data. */
 void sandbox_serve_stream(const char *name, sandbox_fn *fn);
@@ -67,7 +67,7 @@ bool sandbox_send(struct sandbox *sandbox, struct str bytes);
 /* Works like sandbox_exec(), but calls `fn` on a copy-on-write snapshot of the
  * caller's memory, keys included, and lets it read files. Use it only for
  * policies that have passed validation. */
-MUST_CHECK enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn, void *data,
+[[nodiscard]] enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn, void *data,
     const struct sandbox_limits *limits, struct diag *diag);
 /* Returns false if the child has output, has exited or is overdue. Does not block. */
 bool sandbox_is_running(const struct sandbox *sandbox);

@@ -51,7 +51,7 @@ daemon_configure_log(const char *format_name, bool verbose)
 {
 	enum log_format format = LOG_TEXT;
 
-	IGNORE_RESULT(log_format_parse(format_name, &format));
+	(void)log_format_parse(format_name, &format);
 	log_reconfigure(format, verbose ? LOG_DEBUG : LOG_INFO);
 }
 
@@ -74,8 +74,8 @@ daemon_notify(const char *text)
 	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	IGNORE_RESULT(sendto(fd, text, strlen(text), MSG_NOSIGNAL, (struct sockaddr *)&address,
-	    (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)));
+	(void)sendto(fd, text, strlen(text), MSG_NOSIGNAL, (struct sockaddr *)&address,
+	    (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len));
 	close(fd);
 }
 
@@ -102,7 +102,7 @@ read_signal(void)
 }
 
 /* Both daemons recover from an exit at any point, so a stop need not wait for a start. */
-static NORETURN void
+[[noreturn]] static void
 exit_without_shutdown(void)
 {
 	log_info("stopped");
@@ -115,7 +115,7 @@ run_watchdog(void *unused)
 	UNUSED(unused);
 	MUST(wait_for_signal(-1));
 	pthread_mutex_lock(&watchdog.lock);
-	IGNORE_RESULT(read_signal());
+	(void)read_signal();
 	watchdog.stopping = true;
 	if (watchdog.stop == NULL)
 		exit_without_shutdown();
@@ -151,7 +151,7 @@ daemon_watch_stop_signals(void)
 	watchdog.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
 	MUST(watchdog.signal_fd >= 0);
 	MUST(pthread_create(&thread, NULL, run_watchdog, NULL) == 0);
-	IGNORE_RESULT(pthread_setname_np(thread, "stop-watchdog"));
+	(void)pthread_setname_np(thread, "stop-watchdog");
 	MUST(pthread_detach(thread) == 0);
 }
 
@@ -173,13 +173,13 @@ daemon_reexec(char **argv)
 	enum { FILES_MAX = 65536 };
 
 	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
-		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
+		(void)fcntl(fd, F_SETFD, FD_CLOEXEC);
 	log_output_flush();
-	IGNORE_RESULT(signal(SIGHUP, SIG_IGN)); /* A handler does not survive the exec. */
+	(void)signal(SIGHUP, SIG_IGN); /* A handler does not survive the exec. */
 	pthread_mutex_lock(&watchdog.lock);
 	if (watchdog.stopping)
 		exit_without_shutdown();
-	IGNORE_RESULT(execv("/proc/self/exe", argv));
+	(void)execv("/proc/self/exe", argv);
 	pthread_mutex_unlock(&watchdog.lock);
 }
 

@@ -270,7 +270,7 @@ struct scale_memory {
 struct value scale_memory_value(struct arena *arena, const struct scale_memory *memory);
 /* Decodes guard state. Undefined or damaged fields read as zero. Returns
  * ERR_VERSION for an unknown format. */
-MUST_CHECK enum err scale_memory_read(struct value value, struct scale_memory *ret,
+[[nodiscard]] enum err scale_memory_read(struct value value, struct scale_memory *ret,
     struct diag *diag);
 
 /* Replaces the recommendations in `memory` with those of `source`, the state of

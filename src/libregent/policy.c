@@ -43,7 +43,7 @@ call_builtin(void *ctx, const struct rego_host_call *host, struct value *ret, st
 		return OK;
 	}
 	if (diag->text[0] == '\0')
-		IGNORE_RESULT(err_set(diag, ERR_EVAL, "%s", regent_status_text(status)));
+		(void)err_set(diag, ERR_EVAL, "%s", regent_status_text(status));
 	if (status == REGENT_FAILED)
 		return ERR_EVAL;
 	diag->code = status == REGENT_LIMIT ? ERR_LIMIT : ERR_INVAL;
@@ -56,7 +56,7 @@ copy_text(struct arena *arena, const char *text)
 	return text == NULL ? NULL : arena_strdup(arena, text);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 invalid_builtin(const struct regent_builtin *builtin, struct diag *diag)
 {
 	return err_set(diag, ERR_INVAL,
@@ -67,7 +67,7 @@ invalid_builtin(const struct regent_builtin *builtin, struct diag *diag)
 }
 
 /* Validates the application's builtins and copies them into the policy's arena. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 copy_builtins(struct arena *arena, const struct regent_policy_options *from,
     struct rego_options *to, struct diag *diag)
 {
@@ -109,7 +109,7 @@ struct policy_builder {
 	struct regent_errors **errors;
 };
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 apply_options(struct policy_builder *builder, const struct regent_policy_options *options,
     struct diag *diag)
 {
@@ -151,7 +151,7 @@ builder_init(struct policy_builder *builder, const struct regent_policy_options 
 	return REGENT_INVALID;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_roots(const struct bundle *bundle, const struct rego_policy *policy,
     struct rego_errors *errors)
 {

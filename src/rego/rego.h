@@ -52,15 +52,15 @@ struct rego_query;
 /* Parses and compiles all modules together. `options` may be NULL. The caller
  * owns one reference to the policy. On failure, returns ERR_SYNTAX and appends
  * to `errors`, whose arena the caller provides. */
-MUST_CHECK enum err rego_compile(const struct rego_source *sources, size_t n,
+[[nodiscard]] enum err rego_compile(const struct rego_source *sources, size_t n,
     const struct rego_options *options, struct rego_policy **ret, struct rego_errors *errors);
 /* Parses the sources without compiling them. Returns ERR_SYNTAX and appends to
  * `errors` if any source is invalid. */
-MUST_CHECK enum err rego_check_syntax(const struct rego_source *sources, size_t n,
+[[nodiscard]] enum err rego_check_syntax(const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct rego_errors *errors);
 /* Parses one source and returns its package path, such as "data.a.b", in the
  * errors' arena. Returns ERR_SYNTAX if the source is invalid. */
-MUST_CHECK enum err rego_read_package(const struct rego_source *source,
+[[nodiscard]] enum err rego_read_package(const struct rego_source *source,
     const struct rego_capabilities *capabilities, const char **ret, struct rego_errors *errors);
 
 /* Returns the package of a source as an array of strings in `arena`, such as
@@ -71,7 +71,7 @@ struct value rego_package_keys(const struct rego_source *source, struct arena *a
  * option `trace` does. The new policy holds a reference to `policy`, which
  * computes its results and whose precomputed rules it accepts. Returns
  * ERR_SYNTAX if a rule exceeds the IR's limits. Thread-safe. */
-MUST_CHECK enum err rego_policy_trace(struct rego_policy *policy, struct rego_policy **ret,
+[[nodiscard]] enum err rego_policy_trace(struct rego_policy *policy, struct rego_policy **ret,
     struct rego_errors *errors);
 /* Copies stack traces from the errors of a traced evaluation to the matching
  * entries of `errors`, which borrow them. */
@@ -123,7 +123,7 @@ void rego_policy_print(const struct rego_policy *policy, struct buf *out);
  * the result. It lives in `arena` and borrows from the policy. Returns
  * ERR_NOTFOUND and stores the path in `ret_missing` if an entry does not exist,
  * or ERR_INVAL if there are no entry points. */
-MUST_CHECK enum err rego_policy_optimize(const struct rego_policy *policy,
+[[nodiscard]] enum err rego_policy_optimize(const struct rego_policy *policy,
     const struct partial_options *options, const char *const *entries, size_t n_entries,
     struct arena *arena, struct partial_edits *ret, const char **ret_missing);
 
@@ -131,17 +131,17 @@ MUST_CHECK enum err rego_policy_optimize(const struct rego_policy *policy,
  * policy, and keeps a reference to the policy. NULL `options` selects those of
  * the policy. Returns ERR_SYNTAX and appends to `errors` on failure. Free the
  * result with rego_query_free(). */
-MUST_CHECK enum err rego_prepare(struct rego_policy *policy, struct str query,
+[[nodiscard]] enum err rego_prepare(struct rego_policy *policy, struct str query,
     const struct rego_options *options, struct rego_query **ret, struct rego_errors *errors);
 /* Prepares a query for the path of rule `i`, in about a third of the time that
  * rego_prepare() takes. */
-MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
+[[nodiscard]] enum err rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
     struct rego_errors *errors);
 /* Prepares a query for the members that rule `i` alone adds to its document. The rule must not be
  * a function or a default, nor have an `else`. Each solution has two expressions: the key, and
  * the value or true. For `p := value`, the key is true, and for `p.a.b := value` it is "a".
  * Solutions may repeat. Fails like rego_prepare(). */
-MUST_CHECK enum err rego_prepare_definition(struct rego_policy *policy, size_t i,
+[[nodiscard]] enum err rego_prepare_definition(struct rego_policy *policy, size_t i,
     struct rego_query **ret, struct rego_errors *errors);
 
 /* Frees a query and releases its policy. Accepts NULL. */
@@ -160,7 +160,7 @@ void rego_query_print_code(const struct rego_query *query, struct buf *out);
 
 /* Partially evaluates a query that was prepared with `partial_query`, and
  * returns the residual in `arena`. Fails like rego_eval(). */
-MUST_CHECK enum err rego_query_partial_eval(const struct rego_query *query,
+[[nodiscard]] enum err rego_query_partial_eval(const struct rego_query *query,
     const struct partial_options *options, struct arena *arena, struct partial_result *ret,
     struct rego_errors *errors);
 
@@ -179,7 +179,7 @@ struct rego_results {
  * the input and the data; use value_copy() for values that must outlive those.
  * Returns ERR_EVAL, ERR_LIMIT or ERR_CANCELLED and appends one error on
  * failure. The arena's budget is set from the limits during the call. */
-MUST_CHECK enum err rego_eval(const struct rego_query *query, const struct rego_eval *eval,
+[[nodiscard]] enum err rego_eval(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct rego_results *ret, struct rego_errors *errors);
 
 /* Creates a cache that a batch of evaluations shares through struct rego_eval.
@@ -191,7 +191,7 @@ struct rego_precomputed *rego_precomputed_new(const struct rego_policy *policy, 
 
 /* Evaluates a query that is a single ref or term, and returns its value or
  * VALUE_UNDEF. Ownership and errors are those of rego_eval(). */
-MUST_CHECK enum err rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
+[[nodiscard]] enum err rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct value *ret, struct rego_errors *errors);
 
 /* Appends an explanation of the query's result, in at most 20 lines: which
@@ -212,5 +212,5 @@ bool rego_explain_hint(const struct rego_query *query, const struct rego_eval *e
 
 /* Parses one ground Rego term, which may contain sets and non-string keys, into
  * `arena`. Returns ERR_SYNTAX if it is invalid or not constant. */
-MUST_CHECK enum err rego_parse_value(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err rego_parse_value(struct arena *arena, struct str text, struct value *ret,
     struct rego_errors *errors);

@@ -17,5 +17,5 @@ typedef enum err traced_run_fn(void *ctx, bool traced, const struct rego_eval *e
 /* Calls `run` for the events and then for the result, and returns the status of
  * the latter. If the runs disagree, the trace gets a note at `query` and, unless
  * it hit a limit, is recorded again with every rule. */
-MUST_CHECK enum err traced_eval(traced_run_fn *run, void *ctx, const struct ast_body *query,
+[[nodiscard]] enum err traced_eval(traced_run_fn *run, void *ctx, const struct ast_body *query,
     const struct rego_eval *eval, struct arena *arena, struct rego_errors *errors);

@@ -81,7 +81,7 @@ value_from_mpz(struct arena *arena, mpz_srcptr z)
 	};
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 integer_arith(struct arena *arena, enum value_arith op, const struct decimal *a,
     const struct decimal *b, struct value *ret, struct diag *diag)
 {
@@ -117,7 +117,7 @@ integer_arith(struct arena *arena, enum value_arith op, const struct decimal *a,
 }
 
 /* Computes acc = acc op v, or returns ERR_LIMIT if the result would be too large. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t acc, struct diag *diag)
 {
 	char scratch[VALUE_NUMBER_TEXT];

@@ -276,7 +276,7 @@ float_fold_slow(struct arena *arena, enum value_arith op, const struct value *nu
 
 /* Converts a rounded value exactly, because OPA treats it as an integer and not
  * as a float. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 value_from_integral_float(struct arena *arena, const mpfr_t x, struct value *ret, struct diag *diag)
 {
 	mpz_t z;

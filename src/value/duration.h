@@ -13,11 +13,11 @@ enum { DURATION_TEXT_MAX = 24 }; /* A sign, 19 digits, a unit and the NUL. */
 /* Reads `v` as a whole number of `unit_ns`, such as NS_PER_MS, from `min` to `max` of that
  * unit; both must fit into int64_t as nanoseconds. Returns ERR_INVAL with a message that starts
  * with `name` and shows the right form. `diag` may be NULL. */
-MUST_CHECK enum err duration_read(struct value v, const char *name, int64_t unit_ns, int64_t min,
+[[nodiscard]] enum err duration_read(struct value v, const char *name, int64_t unit_ns, int64_t min,
     int64_t max, int64_t *ret, struct diag *diag);
 
 /* Works like duration_read(), but keeps the default in *value if `v` is undefined or null. */
-static inline MUST_CHECK enum err
+[[nodiscard]] static inline enum err
 duration_read_optional(struct value v, const char *name, int64_t unit_ns, int64_t min, int64_t max,
     int64_t *value, struct diag *diag)
 {
@@ -27,7 +27,7 @@ duration_read_optional(struct value v, const char *name, int64_t unit_ns, int64_
 }
 
 /* Works like duration_read(), but in nanoseconds. */
-MUST_CHECK enum err duration_read_ns(struct value v, const char *name, int64_t min_ns,
+[[nodiscard]] enum err duration_read_ns(struct value v, const char *name, int64_t min_ns,
     int64_t max_ns, int64_t *ret_ns, struct diag *diag);
 
 /* Writes the exact duration in the largest unit that divides it, such as 1500ms, 90s or 5m,

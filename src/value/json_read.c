@@ -98,7 +98,7 @@ fail_depth(struct reader *r, const char *p)
 {
 	char message[64];
 
-	IGNORE_RESULT(snprintf(message, sizeof(message), "nested more than %u deep", r->depth_max));
+	(void)snprintf(message, sizeof(message), "nested more than %u deep", r->depth_max);
 	return fail(r, p, ERR_LIMIT, message);
 }
 

@@ -76,31 +76,31 @@ uint64_t value_number_hash(struct value v);
 const char *number_scan(struct str text, size_t *ret_len);
 /* Converts text that number_scan() accepted in full. The result may borrow
  * `text`. Returns ERR_LIMIT if the number is too large. */
-MUST_CHECK enum err number_from_text(struct str text, struct value *ret, struct diag *diag);
+[[nodiscard]] enum err number_from_text(struct str text, struct value *ret, struct diag *diag);
 /* Works like number_from_text() but always keeps the text form. */
-MUST_CHECK enum err number_as_text(struct str text, struct value *ret, struct diag *diag);
+[[nodiscard]] enum err number_as_text(struct str text, struct value *ret, struct diag *diag);
 
 /* Converts a GMP integer. The caller has checked its size. */
 struct value value_from_mpz(struct arena *arena, mpz_srcptr z);
 
 /* Computes a floating-point operation. The caller has excluded division by zero
  * and VALUE_REM. Returns ERR_LIMIT if the result is too large. */
-MUST_CHECK enum err float_arith(struct arena *arena, enum value_arith op, struct value a,
+[[nodiscard]] enum err float_arith(struct arena *arena, enum value_arith op, struct value a,
     struct value b, struct value *ret, struct diag *diag);
 
 /* Rounds `v` as a float. Returns ERR_LIMIT if the result is too large. */
-MUST_CHECK enum err float_round(struct arena *arena, enum value_rounding op, struct value v,
+[[nodiscard]] enum err float_round(struct arena *arena, enum value_rounding op, struct value v,
     struct value *ret, struct diag *diag);
 /* Implements value_float_fold() with MPFR only. */
-MUST_CHECK enum err float_fold_slow(struct arena *arena, enum value_arith op,
+[[nodiscard]] enum err float_fold_slow(struct arena *arena, enum value_arith op,
     const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
 
 /* Implements float_arith() with MPFR only. */
-MUST_CHECK enum err float_arith_slow(struct arena *arena, enum value_arith op, struct value a,
+[[nodiscard]] enum err float_arith_slow(struct arena *arena, enum value_arith op, struct value a,
     struct value b, struct value *ret, struct diag *diag);
 
 /* Implements float_round() with MPFR only. */
-MUST_CHECK enum err float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
+[[nodiscard]] enum err float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
     struct value *ret, struct diag *diag);
 
 /* A software float, mantissa * 2^exp. The mantissa is zero or has its top bit set. */

@@ -13,7 +13,6 @@
  * value_number_text(), value_cmp() and value_arith(). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"
@@ -211,7 +210,7 @@ struct value value_object_from(struct value_pair *pairs, size_t n);
 struct value value_object_sorted(const struct value_pair *pairs, size_t n);
 /* Works like value_object_from(), but returns ERR_CONFLICT if a key has two
  * different values. */
-MUST_CHECK enum err value_object_from_strict(struct value_pair *pairs, size_t n, struct value *ret);
+[[nodiscard]] enum err value_object_from_strict(struct value_pair *pairs, size_t n, struct value *ret);
 
 /* Returns the value for `key`, or NULL if it is absent or `object` is not an object. */
 const struct value *value_object_get(struct value object, struct value key);
@@ -264,7 +263,7 @@ enum value_arith { VALUE_ADD, VALUE_SUB, VALUE_MUL, VALUE_DIV, VALUE_REM };
 /* Parses a JSON number, copying the text if needed. Returns ERR_SYNTAX for text
  * that OPA rejects, such as leading zeros, and ERR_LIMIT beyond VALUE_EXP_MAX
  * or VALUE_DIGITS_MAX. */
-MUST_CHECK enum err value_number_parse(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err value_number_parse(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag);
 /* Returns the shortest decimal that converts back to `d`, which must be finite. */
 struct value value_number_from_double(struct arena *arena, double d);
@@ -280,23 +279,23 @@ bool value_to_u64(struct value v, uint64_t *ret);
 /* Computes `a op b` on two numbers as OPA does: exactly for integers, otherwise
  * with a 64-bit mantissa. Returns ERR_EVAL with OPA's message, such as "divide
  * by zero", or ERR_LIMIT beyond VALUE_DIGITS_MAX digits. */
-MUST_CHECK enum err value_arith(struct arena *arena, enum value_arith op, struct value a,
+[[nodiscard]] enum err value_arith(struct arena *arena, enum value_arith op, struct value a,
     struct value b, struct value *ret, struct diag *diag);
 
 /* Computes the exact sum or product of `first` and `n` more integers. Returns
  * ERR_LIMIT beyond VALUE_DIGITS_MAX digits. */
-MUST_CHECK enum err value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
+[[nodiscard]] enum err value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
     const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
 /* Computes the floating-point sum or product of `n` numbers, as OPA does if any
  * is a fraction. Products use 53 bits. Returns ERR_LIMIT on overflow. */
-MUST_CHECK enum err value_float_fold(struct arena *arena, enum value_arith op,
+[[nodiscard]] enum err value_float_fold(struct arena *arena, enum value_arith op,
     const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
 
 /* As in OPA, VALUE_ROUND rounds ties away from zero. */
 enum value_rounding { VALUE_ABS, VALUE_CEIL, VALUE_FLOOR, VALUE_ROUND };
 
 /* Applies `op` to the number `v`. Returns ERR_LIMIT if the result is too large. */
-MUST_CHECK enum err value_round(struct arena *arena, enum value_rounding op, struct value v,
+[[nodiscard]] enum err value_round(struct arena *arena, enum value_rounding op, struct value v,
     struct value *ret, struct diag *diag);
 /* Returns true for a number with an integer value, including 1.0 and 1e3. */
 bool value_is_integral(struct value v);
@@ -320,7 +319,7 @@ extern const struct json_limits json_limits_default; /* 256 MiB, JSON_DEPTH_MAX 
  * wins, and invalid UTF-8 and lone surrogates become U+FFFD. `limits` may be
  * NULL. Returns ERR_SYNTAX (also for an oversized exponent) or ERR_LIMIT, with
  * the row and column in `diag`. */
-MUST_CHECK enum err value_from_json(struct arena *arena, struct str text,
+[[nodiscard]] enum err value_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, struct value *ret, struct diag *diag);
 
 enum {
@@ -345,7 +344,7 @@ extern const struct msgpack_limits msgpack_limits_default;
 /* Decodes one MessagePack value that spans all of `bytes` into `arena`. Safe
  * for untrusted input. Sets are extension type 1; bin and non-finite floats are
  * rejected. `limits` may be NULL. Returns ERR_SYNTAX or ERR_LIMIT. */
-MUST_CHECK enum err value_from_msgpack(struct arena *arena, struct str bytes,
+[[nodiscard]] enum err value_from_msgpack(struct arena *arena, struct str bytes,
     const struct msgpack_limits *limits, struct value *ret, struct diag *diag);
 /* Appends canonical MessagePack. Equal values give equal bytes, except that
  * numbers other than int64 keep their text (extension type 2). */

@@ -11,7 +11,6 @@
  * A record precedes its change, so SIGKILL at any moment leaves a usable journal. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -64,17 +64,17 @@ check_report(const struct metric_report *report)
 	struct diag diag = { 0 };
 	size_t i;
 
-	IGNORE_RESULT(window_store_add(fleet, report, NOW));
+	(void)window_store_add(fleet, report, NOW);
 	must(window_store_add(fleet, report, NOW) == WINDOW_DUPLICATE);
 	other.epoch++;
 	other.skew_s = 0;
-	IGNORE_RESULT(window_store_add(fleet, &other, NOW));
+	(void)window_store_add(fleet, &other, NOW);
 	for (i = 0; i < report->n_buckets && i < 20; i++) {
 		check_window(fleet, report->buckets[i].key, 10);
 		check_window(fleet, report->buckets[i].key, 600);
 		check_flow(fleet, report->buckets[i].key);
 	}
-	IGNORE_RESULT(window_store_write_block(fleet, &span, false, &disk));
+	(void)window_store_write_block(fleet, &span, false, &disk);
 	must(window_store_restore_block(restored, buf_str(&disk), &diag) == OK);
 	window_store_restore_end(restored);
 	window_store_expire(fleet, NOW + 2 * WINDOW_EXPECTED_S);

@@ -15,7 +15,7 @@ encode_commands(struct value args)
 		struct buf bytes = { 0 };
 		struct diag diag = { 0 };
 
-		IGNORE_RESULT(state_command_encode(&command, &bytes, &diag));
+		(void)state_command_encode(&command, &bytes, &diag);
 		buf_fini(&bytes);
 	}
 }
@@ -29,7 +29,7 @@ verify_audit_record(struct str text)
 	struct value record;
 
 	if (value_from_json(arena, text, NULL, &record, &diag) == OK) {
-		IGNORE_RESULT(state_audit_chain_add(&chain, record, &diag));
+		(void)state_audit_chain_add(&chain, record, &diag);
 		encode_commands(record);
 	}
 	arena_free(arena);
@@ -46,13 +46,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size), &need, &diag));
+	(void)state_verify_backup(str_from((const char *)data, size), &need, &diag);
 	verify_audit_record(str_from((const char *)data, size));
 	wire_backup_begin(&header, &file);
 	buf_add(&file, data, size);
 	sha256_bytes(file.data, file.len, digest);
 	buf_add(&file, digest, sizeof(digest));
-	IGNORE_RESULT(state_verify_backup(buf_str(&file), &need, &diag));
+	(void)state_verify_backup(buf_str(&file), &need, &diag);
 	buf_fini(&file);
 	return 0;
 }

@@ -27,7 +27,7 @@ fuzz_signature(struct arena *arena, struct str bytes)
 
 	add(&files, "p.rego", STR("package p\n"));
 	add(&files, ".signatures.json", bytes);
-	IGNORE_RESULT(bundle_verify(&files, &verifier, &diag));
+	(void)bundle_verify(&files, &verifier, &diag);
 	bundle_files_fini(&files);
 }
 
@@ -65,8 +65,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			assert(bundle.sources[i].file[0] != '/' &&
 			    strstr(bundle.sources[i].file, "/../") == NULL);
 	}
-	IGNORE_RESULT(bundle_extract_folder(str_from((const char *)data, size), "*", &folder,
-	    &diag));
+	(void)bundle_extract_folder(str_from((const char *)data, size), "*", &folder,
+	    &diag);
 	buf_fini(&folder);
 	fuzz_signature(arena, str_from((const char *)data, size));
 	fuzz_patch(arena, str_from((const char *)data, size));

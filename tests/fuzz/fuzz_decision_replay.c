@@ -60,7 +60,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		policy = compile_policy();
 	if (value_from_msgpack(arena, str_from((const char *)data, size), &msgpack_limits_default,
 		&entry, &diag) == OK) {
-		IGNORE_RESULT(pipeline_replay(NULL, entry, arena, &first, &diag));
+		(void)pipeline_replay(NULL, entry, arena, &first, &diag);
 		if (pipeline_replay(policy, entry, arena, &first, &diag) == OK) {
 			must(pipeline_replay(policy, entry, arena, &second, &diag) == OK);
 			must((first.difference == NULL) == (second.difference == NULL));

@@ -28,7 +28,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct http_service service;
 	struct egress_route route;
 
-	IGNORE_RESULT(http_service_parse(str_from_c(text), ~0u, arena, &service, NULL));
+	(void)http_service_parse(str_from_c(text), ~0u, arena, &service, NULL);
 	if (egress_route_find(text, "http://p", &tenant, arena, &route, NULL) == OK)
 		MUST(route.proxy == NULL || str_ends_with(str_from_c(route.host), STR(".example")));
 	if (http_url_is_within(text, PREFIX)) {

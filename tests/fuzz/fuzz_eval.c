@@ -53,7 +53,7 @@ evaluate(struct rego_policy *policy, const char *text, unsigned mode)
 	e = rego_prepare(policy, str_from_c(text), NULL, &query, &errors);
 	assert(e == OK);
 	e = print_result(query, &eval, &first);
-	IGNORE_RESULT(print_result(query, &eval, &second));
+	(void)print_result(query, &eval, &second);
 	assert(str_eq(buf_str(&first), buf_str(&second)));
 	/* The two interpreters reach their limits at different steps. */
 	eval.plain = true;

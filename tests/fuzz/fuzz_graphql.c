@@ -57,7 +57,7 @@ check(struct builtin_ctx *ctx, struct value query, struct value schema)
 	assert(both.tag != VALUE_TRUE || value_defined(trees[0]));
 	assert(valid.tag != VALUE_TRUE || value_defined(trees[1]));
 	if (value_defined(trees[0]) && value_defined(trees[1]))
-		IGNORE_RESULT(value_defined(call(ctx, "graphql.parse", trees, &halted)));
+		(void)call(ctx, "graphql.parse", trees, &halted);
 }
 
 int

@@ -30,7 +30,7 @@ hold_call(struct grpc_call *call, struct str message)
 	unsigned i = 0;
 
 	if (call->data != NULL) {
-		IGNORE_RESULT(grpc_send(call, message));
+		(void)grpc_send(call, message);
 		return;
 	}
 	while (i < PENDING_MAX && pending[i] != NULL)
@@ -101,7 +101,7 @@ run_session(const uint8_t *data, size_t size, size_t chunk_size)
 		pending[0] = NULL;
 		grpc_respond(call, STR("later"));
 	}
-	IGNORE_RESULT(grpc_session_poll(session, clock_mono_ns() + 3600 * NS_PER_S));
+	(void)grpc_session_poll(session, clock_mono_ns() + 3600 * NS_PER_S);
 	grpc_session_stop(session);
 	grpc_session_write(session, &out);
 	grpc_session_free(session);

@@ -54,7 +54,7 @@ check_compressed(struct str bytes)
 	buf_add_u32(&file, (uint32_t)(bytes.len / 2));
 	buf_add(&file, digest, 8);
 	buf_add_str(&file, bytes);
-	IGNORE_RESULT(segment_decompress(buf_str(&file), &query, &loaded, &diag));
+	(void)segment_decompress(buf_str(&file), &query, &loaded, &diag);
 	loaded_fini(&loaded);
 	buf_fini(&file);
 }

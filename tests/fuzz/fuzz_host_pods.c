@@ -32,7 +32,7 @@ check_process(struct str text, const char *controller)
 		}
 	must(pod_cgroup_uid(str_from(path.p + start, path.len - start), other));
 	must(strcmp(uid, other) == 0 && pod_cgroup_is_at(path, path));
-	IGNORE_RESULT(pod_cgroup_is_at(path, text));
+	(void)pod_cgroup_is_at(path, text);
 }
 
 static void
@@ -47,7 +47,7 @@ check_files(const uint8_t *data, size_t size)
 	must(file_write(arena_printf(arena, "%s/status", dir), data, size, NULL) == OK);
 	if (procfs_read_received_bytes(dir, &number, NULL) == OK)
 		must(isfinite(number) && number >= 0);
-	IGNORE_RESULT(procfs_is_container_init(dir));
+	(void)procfs_is_container_init(dir);
 	if (procfs_read_number(dir, "status", "usage_usec ", &number, NULL) == OK)
 		must(isfinite(number) && number >= 0);
 	if (procfs_read_number(dir, "status", "", &number, NULL) == OK)

@@ -76,7 +76,7 @@ on_request(void *data, struct MHD_Connection *connection, const char *url, const
 			return MHD_NO;
 		check_accepted(connection, session->input);
 	} else if (*size == 0) {
-		IGNORE_RESULT(framing_check_trailers(connection) == NULL);
+		(void)framing_check_trailers(connection);
 		return MHD_NO;
 	}
 	*size = 0;

@@ -160,7 +160,7 @@ look_up(struct k8s_discovery *discovery)
 		MUST(strcmp(found->group, "a.io") == 0);
 	if (k8s_discovery_find_kind(discovery, STR("v1"), STR("Pod"), &found, &diag) == OK)
 		MUST(found->group[0] == '\0');
-	IGNORE_RESULT(k8s_discovery_find_group(discovery, STR("missing"), &version, &diag));
+	(void)k8s_discovery_find_group(discovery, STR("missing"), &version, &diag);
 }
 
 int

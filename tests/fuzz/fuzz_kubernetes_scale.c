@@ -22,9 +22,9 @@ read_scrapes(struct str text)
 
 	series_query_set_dialect(&query, arena, VALUE_UNDEF);
 	for (size_t i = 0; text.len != 0 && i < 2; i++)
-		IGNORE_RESULT(series_totals_parse(str_from(text.p + i * (text.len / 2),
+		(void)series_totals_parse(str_from(text.p + i * (text.len / 2),
 						      text.len / 2),
-		    &query, &totals[i], NULL));
+		    &query, &totals[i], NULL);
 	series_totals_latency(&totals[0], &totals[1], 500, &builder);
 	series_totals_fini(&totals[0]);
 	series_totals_fini(&totals[1]);
@@ -75,8 +75,8 @@ read_usage(struct arena *arena, struct value object)
 	struct wire_sample sample;
 
 	pod_readings_add_usage(&readings, arena, object);
-	IGNORE_RESULT(pod_sample_build(&(struct pod_list){ &pod, 1 }, &readings,
-	    &(struct resource_query){ POD_MEMORY, "" }, 0, &sample, NULL));
+	(void)pod_sample_build(&(struct pod_list){ &pod, 1 }, &readings,
+	    &(struct resource_query){ POD_MEMORY, "" }, 0, &sample, NULL);
 	map_fini(&readings);
 }
 
@@ -103,7 +103,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (value_from_json(arena, text, NULL, &v, NULL) == OK) {
 		read_usage(arena, v);
 		workload_object_read(&object, v);
-		IGNORE_RESULT(workload_object_read_scale(&object, v));
+		(void)workload_object_read_scale(&object, v);
 		if (object.uid == NULL || object.selector == NULL)
 			abort();
 		workload_object_fini(&object);

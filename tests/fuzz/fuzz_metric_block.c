@@ -42,7 +42,7 @@ check(struct window_store *fleet, const struct block_span *span)
 	window_store_read(fleet, STR("eu/a/circuit/c"), 60, span->start_s + WINDOW_INTERVAL_S,
 	    &stats);
 	window_store_tick(fleet, span->start_s + WINDOW_INTERVAL_S);
-	IGNORE_RESULT(window_store_write_block(fleet, span, false, &encoded));
+	(void)window_store_write_block(fleet, span, false, &encoded);
 	must(metric_block_peek(buf_str(&encoded), &size, &same, &diag) == OK);
 	must(size == encoded.len && same.start_s == span->start_s);
 	must(window_store_restore_block(restored, buf_str(&encoded), &diag) == OK);
@@ -71,7 +71,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag = { 0 };
 	size_t length;
 
-	IGNORE_RESULT(window_store_restore_block(fleet, str_from((const char *)data, size), &diag));
+	(void)window_store_restore_block(fleet, str_from((const char *)data, size), &diag);
 	with_header(data, size, &buf);
 	if (window_store_restore_block(fleet, buf_str(&buf), &diag) == OK) {
 		must(metric_block_peek(buf_str(&buf), &length, &span, &diag) == OK);

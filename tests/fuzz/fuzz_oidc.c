@@ -17,7 +17,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag = { 0 };
 	struct http_user user;
 
-	IGNORE_RESULT(oidc_keys_load(&keys, input, &diag));
+	(void)oidc_keys_load(&keys, input, &diag);
 	MUST(oidc_token_verify(&config, &keys, input, 0, &user, &diag) != OK);
 	if (oidc_claims_verify(&config, oidc_parse_object(arena, input), NS_PER_S, &user, &diag) ==
 	    OK)

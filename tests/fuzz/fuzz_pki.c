@@ -62,7 +62,7 @@ try_session(bool is_client, const uint8_t *data, size_t size)
 	if (is_client)
 		e = pki_session_read(session, NULL, 0, &plain, &out, &diag);
 	assert(e == OK);
-	IGNORE_RESULT(pki_session_read(session, data, size, &plain, &out, &diag));
+	(void)pki_session_read(session, data, size, &plain, &out, &diag);
 	assert(plain.len == 0 && pki_session_peer(session) == NULL);
 	pki_session_free(session);
 	buf_fini(&plain);
@@ -79,7 +79,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	try_identity(text);
 	try_subject(text);
-	IGNORE_RESULT(pki_request_key(text, key, &diag));
+	(void)pki_request_key(text, key, &diag);
 	if (pki_peer_new(member(), text, &peer, &diag) == OK)
 		abort(); /* No input can carry this CA's signature. */
 	try_session(false, data, size);

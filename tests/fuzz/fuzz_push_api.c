@@ -76,8 +76,8 @@ read_state_file(struct str input)
 		must(rest.len == 0);
 		must(state_cache_open("", "eu", &cache, &diag) == OK);
 		state_cache_set_agent(cache, "a1", false);
-		IGNORE_RESULT(state_cache_apply_catch_up(cache, decoded.cluster, decoded.timeline,
-		    decoded.revision, true, decoded.rows, &diag));
+		(void)state_cache_apply_catch_up(cache, decoded.cluster, decoded.timeline,
+		    decoded.revision, true, decoded.rows, &diag);
 		state_cache_close(cache);
 	}
 	buf_fini(&file);
@@ -114,7 +114,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	breakers_close(breakers);
 	agent_state_close(state);
 	metrics_free(runtime.metrics);
-	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	must(uv_loop_close(&loop) == 0);
 	return 0;
 }

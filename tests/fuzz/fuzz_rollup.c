@@ -14,7 +14,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	report_add(report, str_from(bytes, size / 2));
 	report_add(report, str_from(bytes + size / 2, size - size / 2));
-	IGNORE_RESULT(report_finish(report, arena, &document, NULL));
+	(void)report_finish(report, arena, &document, NULL);
 	report_free(report);
 	value_to_json(document, JSON_COMPACT, &json);
 	MUST(utf8_valid(buf_str(&json)));

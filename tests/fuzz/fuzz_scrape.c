@@ -39,7 +39,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	scrapes_feed(scrapes, text);
 	scrapes_close(scrapes);
-	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	must(uv_loop_close(&loop) == 0);
 	arena_free(arena);
 	return 0;

@@ -49,17 +49,17 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	MUST(builtin_find(STR("base64.encode"))->fn(&ctx, &bytes, &text) == BUILTIN_OK);
 	arena_set_budget(arena, arena_bytes(arena) + BUDGET);
-	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_certificates", text, none)));
-	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_and_verify_certificates", text,
-	    none)));
-	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_certificate_request", text,
-	    none)));
+	(void)call(arena, "crypto.x509.parse_certificates", text, none);
+	(void)call(arena, "crypto.x509.parse_and_verify_certificates", text,
+	    none);
+	(void)call(arena, "crypto.x509.parse_certificate_request", text,
+	    none);
 	for (size_t i = 0; i < ARRAY_LEN(types); i++) {
 		pem = value_string_c(arena_printf(arena,
 		    "-----BEGIN %s-----\n" STR_FMT "\n-----END %s-----\n", types[i],
 		    STR_ARG(value_str(text)), types[i]));
-		IGNORE_RESULT(value_defined(call(arena, "crypto.parse_private_keys", pem, none)));
-		IGNORE_RESULT(value_defined(call(arena, "io.jwt.verify_rs256", none, pem)));
+		(void)call(arena, "crypto.parse_private_keys", pem, none);
+		(void)call(arena, "io.jwt.verify_rs256", none, pem);
 	}
 	arena_free(arena);
 	return 0;

@@ -21,7 +21,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		assert(value_eq(v, w));
 	}
 	/* Aliases can expand a small input to a very large document. */
-	IGNORE_RESULT(yaml_to_data(arena, str_from((const char *)data, size), &v, &diag));
+	(void)yaml_to_data(arena, str_from((const char *)data, size), &v, &diag);
 	buf_fini(&json);
 	arena_free(arena);
 	return 0;

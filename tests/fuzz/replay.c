@@ -25,7 +25,7 @@ replay_file(const char *path)
 		fprintf(stderr, "%s: %s\n", path, diag.text);
 		exit(1);
 	}
-	IGNORE_RESULT(LLVMFuzzerTestOneInput((const unsigned char *)buf.data, buf.len));
+	(void)LLVMFuzzerTestOneInput((const unsigned char *)buf.data, buf.len);
 	buf_fini(&buf);
 	replayed++;
 }
@@ -74,8 +74,8 @@ main(int argc, char **argv)
 	} else if (name != NULL) {
 		char path[4096];
 
-		IGNORE_RESULT(snprintf(path, sizeof(path), "%s/tests/fuzz/corpus/%s",
-		    srcdir == NULL ? "." : srcdir, name + strlen("fuzz_")));
+		(void)snprintf(path, sizeof(path), "%s/tests/fuzz/corpus/%s",
+		    srcdir == NULL ? "." : srcdir, name + strlen("fuzz_"));
 		replay_dir(path);
 	}
 	printf("%u passed, 0 failed\n", replayed);

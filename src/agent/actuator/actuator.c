@@ -252,7 +252,7 @@ get_target(struct actuator *actuator, struct str key)
 	if (target != NULL)
 		return target;
 	target = reconciler_new_target(actuator, key);
-	IGNORE_RESULT(map_put(&actuator->targets, str_from(target->key, key.len), target));
+	(void)map_put(&actuator->targets, str_from(target->key, key.len), target);
 	return target;
 }
 
@@ -325,7 +325,7 @@ drop_unassigned(struct actuator *actuator)
 		target->lease_until_ns = 0;
 		if (target_is_scaling(target))
 			continue;
-		IGNORE_RESULT(map_delete(&actuator->targets, e->key));
+		(void)map_delete(&actuator->targets, e->key);
 		if (!state_cache_target(actuator->cache, str_from_c(target->key))->known)
 			journal_remove(target);
 		reconciler_close_target(target);

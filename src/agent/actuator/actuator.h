@@ -69,7 +69,7 @@ void actuator_close(struct actuator *actuator);
 /* Verifies the programs, units and proxies of the configured pools, and blocks meanwhile.
  * Unless `setup_output` is NULL, also grants their privileges to regent-agent.service,
  * restarts it, and appends what was done. */
-MUST_CHECK enum err actuator_check_pools(const struct agent_config *config,
+[[nodiscard]] enum err actuator_check_pools(const struct agent_config *config,
     struct buf *setup_output, struct diag *diag);
 
 /* Callbacks around each write to a Kubernetes workload. */

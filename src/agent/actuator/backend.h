@@ -83,7 +83,7 @@ struct hook_command {
 };
 
 /* Starts a command with the deadlines of `run`, as hook_run() does. */
-MUST_CHECK enum err hook_backend_run(struct managed_target *target,
+[[nodiscard]] enum err hook_backend_run(struct managed_target *target,
     const struct hook_command *command, const struct scale_run *run, struct hook **ret,
     struct diag *diag);
 

@@ -46,7 +46,7 @@ hook_release(struct hook *hook)
 {
 	buf_fini(&hook->output);
 	buf_fini(&hook->tail);
-	IGNORE_RESULT(close(hook->deadline_fd));
+	(void)close(hook->deadline_fd);
 	mem_free(hook);
 }
 
@@ -116,7 +116,7 @@ void
 hook_kill(struct hook *hook)
 {
 	if (!hook->exited && hook->process.pid > 0)
-		IGNORE_RESULT(kill(-hook->process.pid, SIGKILL));
+		(void)kill(-hook->process.pid, SIGKILL);
 }
 
 static void
@@ -148,7 +148,7 @@ hook_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	struct hook *hook = stream->data;
 
 	if (n < 0) {
-		IGNORE_RESULT(uv_read_stop(stream));
+		(void)uv_read_stop(stream);
 		if (--hook->open_pipes == 0 && hook->exited)
 			hook_finish(hook);
 		return;
@@ -206,7 +206,7 @@ hook_exited(uv_process_t *process, int64_t status, int signal)
 	if (hook->open_pipes == 0)
 		hook_finish(hook);
 	else
-		IGNORE_RESULT(uv_timer_start(&hook->timer, hook_timed_out, HOOK_LINGER_MS, 0));
+		(void)uv_timer_start(&hook->timer, hook_timed_out, HOOK_LINGER_MS, 0);
 }
 
 static void
@@ -234,7 +234,7 @@ check_deadline_in_child(void)
 {
 	if (spawning.until_ns == 0 || clock_boot_ns() < spawning.until_ns)
 		return;
-	IGNORE_RESULT(eventfd_write(spawning.deadline_fd, 1));
+	(void)eventfd_write(spawning.deadline_fd, 1);
 	_exit(EXIT_FAILURE);
 }
 
@@ -326,7 +326,7 @@ create_input_file(struct str input, int *ret_fd, struct diag *diag)
 		return OK;
 	}
 	if (fd >= 0)
-		IGNORE_RESULT(close(fd));
+		(void)close(fd);
 	return err_errno(diag, "memfd for a command's standard input");
 }
 
@@ -369,7 +369,7 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret, s
 		return err_errno(diag, "eventfd for a command");
 	e = create_input_file(config->input, &input, diag);
 	if (e != OK) {
-		IGNORE_RESULT(close(deadline_fd));
+		(void)close(deadline_fd);
 		return e;
 	}
 	hook = mem_zalloc(sizeof(*hook));
@@ -379,7 +379,7 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret, s
 	hook->discard_output = config->discard_output;
 	hook_init_handles(hook, loop);
 	rv = hook_spawn(hook, loop, config, input);
-	IGNORE_RESULT(close(input));
+	(void)close(input);
 	if (rv != 0) {
 		hook->fn = NULL; /* Return the error instead of running the callback. */
 		hook_finish(hook);

@@ -37,7 +37,7 @@ remember(struct actuator *actuator, const char *path, struct str line)
 	buf_add(&entry, path, strlen(path) + 1);
 	buf_add_str(&entry, line);
 	owned = mem_memdup0(entry.data, entry.len);
-	IGNORE_RESULT(map_put(lines, str_from_c(owned), owned));
+	(void)map_put(lines, str_from_c(owned), owned);
 	buf_fini(&entry);
 }
 

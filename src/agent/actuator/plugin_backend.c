@@ -209,7 +209,7 @@ collect_claims(void *data)
 		claim = map_get(&shared->claims, id);
 		if (claim == NULL) {
 			claim = arena_zalloc(shared->arena, sizeof(*claim));
-			IGNORE_RESULT(map_put(&shared->claims, id, claim));
+			(void)map_put(&shared->claims, id, claim);
 		}
 		claim->keys[claim->keys[0] != NULL] = arena_strndup(shared->arena, key.p, key.len);
 	}

@@ -289,7 +289,7 @@ actuator_check_pools(const struct agent_config *config, struct buf *setup_output
 			&hook, &cause) != OK)
 			check.e = err_set(diag, cause.code, "%.900s%s", cause.text,
 			    start_hint(pools.hook));
-		IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+		(void)uv_run(&loop, UV_RUN_DEFAULT);
 		MUST(uv_loop_close(&loop) == 0);
 	}
 	arena_free(arena);

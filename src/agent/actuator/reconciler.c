@@ -185,7 +185,7 @@ reconciler_on_scaled(void *owner, const struct hook_result *result)
 		mark_applied(target, target_reports_requested(target));
 	/* The target was only kept until this run ended. */
 	if (!target->closing && !target->assigned)
-		IGNORE_RESULT(map_delete(&target->actuator->targets, str_from_c(target->key)));
+		(void)map_delete(&target->actuator->targets, str_from_c(target->key));
 	if (target->closing || !target->assigned) {
 		reconciler_close_target(target);
 		return;

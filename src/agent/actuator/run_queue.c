@@ -44,7 +44,7 @@ on_turn(void *data)
 	while (has_room(queue) && (item = fair_queue_pop(&queue->turns)) != NULL) {
 		struct waiter *waiter = (struct waiter *)item;
 
-		IGNORE_RESULT(map_delete(&queue->waiting, str_from_c(waiter->target->key)));
+		(void)map_delete(&queue->waiting, str_from_c(waiter->target->key));
 		queue->next = waiter->target;
 		queue->resume(waiter->target);
 		queue->next = NULL;
@@ -78,7 +78,7 @@ run_queue_enter(struct run_queue *queue, struct managed_target *target)
 	schedule_turn(queue);
 	if (has_room(queue) && (queue->waiting.n == 0 || queue->next == target)) {
 		queue->started++;
-		IGNORE_RESULT(map_put(&queue->running, key, target));
+		(void)map_put(&queue->running, key, target);
 		return true;
 	}
 	if (!map_has(&queue->waiting, key)) {
@@ -86,7 +86,7 @@ run_queue_enter(struct run_queue *queue, struct managed_target *target)
 
 		*waiter = (struct waiter){ .target = target, .since_ns = clock_mono_ns() };
 		fair_queue_push(&queue->turns, scoped_name_namespace(key), &waiter->item);
-		IGNORE_RESULT(map_put(&queue->waiting, key, waiter));
+		(void)map_put(&queue->waiting, key, waiter);
 	}
 	return false;
 }

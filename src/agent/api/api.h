@@ -12,7 +12,7 @@ struct agent_api;
 
 /* Creates the component and opens the decision log. Borrows its dependencies. Fails if
  * the decision log cannot be set up or no timer is available. */
-MUST_CHECK enum err agent_api_open(const struct agent_runtime *runtime,
+[[nodiscard]] enum err agent_api_open(const struct agent_runtime *runtime,
     const struct agent_state *state, struct breakers *breakers, struct agent_api **ret,
     struct diag *diag);
 

@@ -25,7 +25,7 @@ void request_policy_close(struct agent_api *api);
 
 /* Opens the decision log and starts the OPA REST API. The caller must call
  * agent_opa_close() even after a failure. */
-MUST_CHECK enum err agent_opa_open(struct agent_api *api, struct diag *diag);
+[[nodiscard]] enum err agent_opa_open(struct agent_api *api, struct diag *diag);
 
 /* Stops the OPA REST API and closes the decision log. */
 void agent_opa_close(struct agent_api *api);

@@ -15,7 +15,7 @@ agent_response_count(struct metrics *metrics, const struct http_response *respon
 {
 	char code[16];
 
-	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", response->status));
+	(void)snprintf(code, sizeof(code), "%u", response->status);
 	metric_add(metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
 }
 

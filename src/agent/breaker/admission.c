@@ -77,7 +77,7 @@ get_pool(struct breakers *breakers, struct str key, uint64_t generation, int64_t
 		 * calls. */
 		pool->sequence = breakers->runtime->epoch + circuit_seed(key);
 		pool_reset(pool, generation, now_ns);
-		IGNORE_RESULT(map_put(&breakers->permit_pools, str_from(pool->key, key.len), pool));
+		(void)map_put(&breakers->permit_pools, str_from(pool->key, key.len), pool);
 	}
 	if (pool->generation != generation)
 		pool_reset(pool, generation, now_ns);
@@ -168,7 +168,7 @@ drop_pools(struct breakers *breakers, bool all)
 		    get_allotment(breakers, e->key, state_cache_circuit(breakers->cache, e->key))
 			.limited)
 			continue;
-		IGNORE_RESULT(map_delete(&breakers->permit_pools, e->key));
+		(void)map_delete(&breakers->permit_pools, e->key);
 		mem_free(pool->key);
 		mem_free(pool);
 	}
@@ -445,8 +445,8 @@ admission_settle_counts(struct breakers *breakers, struct str key, uint64_t ende
 	/* A caller that checks the circuit makes no other calls. */
 	if (pool == NULL || !pool->probed)
 		started_ns -= COLLECTOR_DELAY_MS * NS_PER_MS;
-	IGNORE_RESULT(admission_settle_inferred(breakers, key, n, false, started_ns, now_ns,
-	    &generation));
+	(void)admission_settle_inferred(breakers, key, n, false, started_ns, now_ns,
+	    &generation);
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
 	    (generation != 0 || pool->tally.ended != 0))

@@ -52,7 +52,7 @@ join_batch(struct breakers *breakers, struct str key)
 		c = mem_zalloc(sizeof(*c));
 		c->breakers = breakers;
 		c->key = mem_memdup0(key.p, key.len);
-		IGNORE_RESULT(map_put(&breakers->limits, str_from(c->key, key.len), c));
+		(void)map_put(&breakers->limits, str_from(c->key, key.len), c);
 	}
 	if (!c->is_uncommitted)
 		vec_push(&breakers->uncommitted_limits, c);
@@ -231,7 +231,7 @@ concurrency_flush(struct breakers *breakers)
 		if (!mode_is_observe(row))
 			c->observed = (struct observed){ 0 };
 		if (!row->known) {
-			IGNORE_RESULT(map_delete(&breakers->limits, e->key));
+			(void)map_delete(&breakers->limits, e->key);
 			set_limit(breakers, c, 0);
 			metric_remove(breakers->runtime->metrics, METRIC_OBSERVED_REJECTIONS,
 			    c->key, NULL);

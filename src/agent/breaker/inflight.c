@@ -132,7 +132,7 @@ get_tracker(struct breakers *breakers, struct str key)
 	tracker = mem_zalloc(sizeof(*tracker));
 	tracker->key = mem_memdup0(key.p, key.len);
 	tracker->probe_generation = UINT64_MAX; /* A new circuit is closed in generation 0. */
-	IGNORE_RESULT(map_put(&breakers->trackers, str_from(tracker->key, key.len), tracker));
+	(void)map_put(&breakers->trackers, str_from(tracker->key, key.len), tracker);
 	return tracker;
 }
 
@@ -550,7 +550,7 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 		if (!row->known || tracker->used_s + TRACKER_IDLE_S < now_ns / NS_PER_S) {
 			namespace_share_release(&breakers->tracker_share,
 			    scoped_name_namespace(e->key), 1);
-			IGNORE_RESULT(map_delete(&breakers->trackers, e->key));
+			(void)map_delete(&breakers->trackers, e->key);
 			tracker_free(tracker);
 			continue;
 		}

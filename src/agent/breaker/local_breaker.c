@@ -85,8 +85,8 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets, int64
 	if (metric_report_parse(arena, fields, &report, &diag) != OK)
 		log_error("cannot parse the agent's own buckets: error=%s", diag.text);
 	else if (report.n_buckets != 0)
-		IGNORE_RESULT(window_store_add(breakers->local_windows, &report,
-		    now_ns / NS_PER_S));
+		(void)window_store_add(breakers->local_windows, &report,
+		    now_ns / NS_PER_S);
 	arena_free(arena);
 }
 
@@ -158,10 +158,10 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	if (query->requests < BREAKER_QUORUM_VOLUME || !exceeds_failure_threshold(query) ||
 	    blames_bad_requests(breakers, local, now_ns))
 		return;
-	IGNORE_RESULT(snprintf(text, sizeof(text),
+	(void)snprintf(text, sizeof(text),
 	    "the error rate of %.3g%% is at least %d%% (%llu calls)",
 	    100 * (double)query->errors / (double)query->requests, LOCAL_FAILED_PERCENT,
-	    (unsigned long long)query->requests));
+	    (unsigned long long)query->requests);
 	local_open_by_rate(breakers, local, query, text, now_ns);
 }
 
@@ -284,7 +284,7 @@ add_idle_breakers(struct breakers *breakers, int64_t now_ns)
 
 	for (size_t i = 0; state_cache_next_circuit(breakers->cache, &i, &key, &row);)
 		if (mode_is_local(breakers, row, now_ns) && awaits_rule(breakers, key))
-			IGNORE_RESULT(local_ensure(breakers, key, now_ns));
+			(void)local_ensure(breakers, key, now_ns);
 }
 
 void

@@ -50,7 +50,7 @@ copy_str(struct arena *arena, struct str text)
 static void
 batch_free(struct local_batch *batch)
 {
-	IGNORE_RESULT(map_delete(&batch->breakers->local_policy->batches, batch->namespace));
+	(void)map_delete(&batch->breakers->local_policy->batches, batch->namespace);
 	compiled_bundle_unref(batch->policy);
 	arena_free(batch->arena);
 	mem_free(batch);
@@ -73,7 +73,7 @@ local_policy_batch(struct breakers *breakers, struct str key, int64_t now_ns)
 	batch->tick = tick_init(breakers->local_windows, now_ns, NS_PER_S, &active);
 	batch->tick.cancel = &worker->cancel;
 	batch->tick.fuel = EVAL_FUEL;
-	IGNORE_RESULT(map_put(&worker->batches, batch->namespace, batch));
+	(void)map_put(&worker->batches, batch->namespace, batch);
 	return batch;
 }
 
@@ -118,8 +118,8 @@ loop_time(struct local_policy *worker, struct str namespace)
 
 	if (spent_ns == NULL) {
 		spent_ns = arena_zalloc(worker->tick_arena, sizeof(*spent_ns));
-		IGNORE_RESULT(map_put(&worker->loop_ns, copy_str(worker->tick_arena, namespace),
-		    spent_ns));
+		(void)map_put(&worker->loop_ns, copy_str(worker->tick_arena, namespace),
+		    spent_ns);
 	}
 	return spent_ns;
 }

@@ -46,7 +46,7 @@ on_transition(struct breakers *breakers, struct local_breaker *local, const stru
 	local->query_id = 0;
 	if (from == ROW_CLOSED) {
 		local->opens++;
-		IGNORE_RESULT(snprintf(local->reason, sizeof(local->reason), "%s", reason));
+		(void)snprintf(local->reason, sizeof(local->reason), "%s", reason);
 		metric_add(breakers->runtime->metrics, METRIC_LOCAL_OPENS, local->key, NULL, 1);
 		log_warn("local breaker opened: circuit=%s reason=closed -> open: %s", local->key,
 		    reason);
@@ -213,7 +213,7 @@ local_ensure(struct breakers *breakers, struct str key, int64_t now_ns)
 	local->trip.key = str_from(local->key, key.len);
 	/* A generation lasts longer than a millisecond, so none is reused after a restart. */
 	local->trip.breaker.generation = LOCAL_GENERATION + (uint64_t)(now_ns / NS_PER_MS);
-	IGNORE_RESULT(map_put(&breakers->local_breakers, local->trip.key, local));
+	(void)map_put(&breakers->local_breakers, local->trip.key, local);
 	read_settings(breakers, local, row, now_ns);
 	local_advance(breakers, local, row, now_ns);
 	return local;
@@ -245,8 +245,8 @@ local_trip_input(struct breakers *breakers, struct arena *arena, struct str key)
 	struct pipeline_local query = build_query(breakers, local);
 
 	/* Only the input is of interest, so the built-in policy serves as well as any. */
-	IGNORE_RESULT(pipeline_local_allows_trip(NULL, &query, &local->settings, clock_wall_ns(),
-	    arena));
+	(void)pipeline_local_allows_trip(NULL, &query, &local->settings, clock_wall_ns(),
+	    arena);
 	return query.input;
 }
 
@@ -275,8 +275,8 @@ local_trip_record(struct breakers *breakers, struct str key, uint64_t process,
 	    policy_agrees(breakers, local, calls->failed, now_ns);
 	trip_record(trip, process, calls, now_ns);
 	if (before.state == ROW_CLOSED && trip->cause == TRIP_RUN)
-		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%llu calls in a row failed",
-		    (unsigned long long)trip->backoff.run));
+		(void)snprintf(reason, sizeof(reason), "%llu calls in a row failed",
+		    (unsigned long long)trip->backoff.run);
 	on_transition(breakers, local, &before, reason);
 	if (trip->has_news && !breakers->is_news_due) {
 		breakers->is_news_due = true;
@@ -394,7 +394,7 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 		struct local_breaker *local = e->data;
 
 		if (!row->known) {
-			IGNORE_RESULT(map_delete(&breakers->local_breakers, e->key));
+			(void)map_delete(&breakers->local_breakers, e->key);
 			local_free(local);
 			continue;
 		}

@@ -53,16 +53,16 @@ extern const struct config_program agent_program;
 
 /* Validates what the key table cannot express, such as names and enumerated values.
  * Returns ERR_INVAL or ERR_LIMIT with the name of the key. */
-MUST_CHECK enum err agent_config_check(const struct agent_config *config, struct diag *diag);
+[[nodiscard]] enum err agent_config_check(const struct agent_config *config, struct diag *diag);
 
 /* Parses an authz-routes entry, "HOST/PREFIX=CIRCUIT", in which HOST may be empty. The
  * results borrow from `text`. Returns ERR_INVAL if it is malformed. */
-MUST_CHECK enum err agent_route_read(const char *text, struct str *ret_host, struct str *ret_prefix,
+[[nodiscard]] enum err agent_route_read(const char *text, struct str *ret_host, struct str *ret_prefix,
     struct str *ret_circuit, struct diag *diag);
 
 /* Parses an envoy-clusters entry, "CLUSTER=CIRCUIT". The results borrow from `text`.
  * Returns ERR_INVAL if it is malformed. */
-MUST_CHECK enum err agent_cluster_read(const char *text, struct str *ret_cluster,
+[[nodiscard]] enum err agent_cluster_read(const char *text, struct str *ret_cluster,
     struct str *ret_circuit, struct diag *diag);
 
 /* Returns the circuit that envoy-clusters assigns to an Envoy cluster, or `cluster`
@@ -89,5 +89,5 @@ const char *agent_failover_group(const struct agent_config *config);
 
 /* Writes the distinct kubernetes-namespaces to the empty buffer `out`, separated by
  * commas. Returns ERR_INVAL for an invalid name. */
-MUST_CHECK enum err agent_config_namespaces(const struct agent_config *config, struct buf *out,
+[[nodiscard]] enum err agent_config_namespaces(const struct agent_config *config, struct buf *out,
     struct diag *diag);

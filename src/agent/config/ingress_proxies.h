@@ -19,7 +19,7 @@ struct ingress_proxies {
 
 /* Validates and parses the proxies. The result borrows only from `arena`. Returns ERR_INVAL or
  * ERR_LIMIT with the entry and its field. */
-MUST_CHECK enum err ingress_proxies_parse(struct arena *arena, const struct agent_config *config,
+[[nodiscard]] enum err ingress_proxies_parse(struct arena *arena, const struct agent_config *config,
     struct ingress_proxies *ret, struct diag *diag);
 
 /* Returns a copy of `namespaces`, which are separated by commas, with those of the proxies in a

@@ -19,7 +19,7 @@ struct plugin_configs {
 
 /* Validates and parses the plugins. The result borrows only from `arena`. Returns ERR_INVAL or
  * ERR_LIMIT with the entry and its field. */
-MUST_CHECK enum err plugin_configs_parse(struct arena *arena, const struct agent_config *config,
+[[nodiscard]] enum err plugin_configs_parse(struct arena *arena, const struct agent_config *config,
     struct plugin_configs *ret, struct diag *diag);
 
 /* Returns the number of plugins in a valid configuration. */

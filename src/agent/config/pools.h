@@ -17,7 +17,7 @@ struct pool_configs {
 
 /* Validates and parses the pools. The result borrows from `arena` and `config`. Returns
  * ERR_INVAL or ERR_LIMIT with the entry and its field. */
-MUST_CHECK enum err pools_parse(struct arena *arena, const struct agent_config *config,
+[[nodiscard]] enum err pools_parse(struct arena *arena, const struct agent_config *config,
     struct pool_configs *ret, struct diag *diag);
 
 /* Returns true if `name` is `key`, or its last components. */

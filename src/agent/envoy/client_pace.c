@@ -105,7 +105,7 @@ get_target(struct envoy *envoy, struct str key)
 	if (target == NULL) {
 		target = mem_zalloc(sizeof(*target) + key.len);
 		memcpy(target->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&envoy->targets, str_from(target->key, key.len), target));
+		(void)map_put(&envoy->targets, str_from(target->key, key.len), target);
 	}
 	return target;
 }

@@ -95,7 +95,7 @@ proxy_log_unknown(struct envoy *envoy, struct str name)
 	if (unknown->n == AUTHZ_UNKNOWN_MAX || map_has(unknown, name))
 		return;
 	copy = mem_memdup0(name.p, name.len);
-	IGNORE_RESULT(map_put(unknown, str_from(copy, name.len), copy));
+	(void)map_put(unknown, str_from(copy, name.len), copy);
 	log_warn(
 	    "allowing a proxy's requests for an unknown or ambiguous circuit: circuit=" STR_FMT,
 	    STR_ARG(name));

@@ -130,8 +130,8 @@ acknowledge_streams(struct arena *arena, const struct http_request *request,
 {
 	uint64_t total = 0, acknowledged = 0;
 
-	IGNORE_RESULT(str_to_u64(query_text(request, "streams"), &total));
-	IGNORE_RESULT(str_to_u64(query_text(request, "acknowledged"), &acknowledged));
+	(void)str_to_u64(query_text(request, "streams"), &total);
+	(void)str_to_u64(query_text(request, "acknowledged"), &acknowledged);
 	proxy_header_add(arena, headers, "x-regent-streams", total);
 	return total > acknowledged ?
 	    (uint32_t)MIN(total - acknowledged, (uint64_t)PROXY_STREAMS_MAX) :
@@ -233,7 +233,7 @@ parse_nginx(struct str rest, uint64_t status, struct proxy_log_line *line)
 	line->kind = LINE_NGINX;
 	parse_nginx_times(&rest, &line->report);
 	line->is_stream = next_flag(&rest) && status < 400;
-	IGNORE_RESULT(str_to_u64(str_take_until(&rest, "|"), &line->connection));
+	(void)str_to_u64(str_take_until(&rest, "|"), &line->connection);
 	line->pace.may_cause_failure = client_pace_may_break_body(line->report.body_ms,
 	    next_number(&rest, "|"));
 	while (status == NGINX_BAD_GATEWAY && rest.len != 0) /* Each attempt has an entry. */
@@ -259,7 +259,7 @@ parse_nginx_error(struct str rest)
 	str_take_until(&message, ": *");
 	if (str_ends_with(message, STR(" while reading upstream")) ||
 	    str_ends_with(message, STR(" while sending to client")))
-		IGNORE_RESULT(str_to_u64(str_take_until(&message, " "), &error.connection));
+		(void)str_to_u64(str_take_until(&message, " "), &error.connection);
 	error.is_timeout = str_starts_with(message, STR("upstream timed out"));
 	return error;
 }
@@ -416,7 +416,7 @@ parse_circuit(struct str rest, struct str proxy, struct proxy_log_line *line)
 	uint64_t status = 0;
 	bool has_retry_after;
 
-	IGNORE_RESULT(str_to_u64(str_take_until(&rest, "|"), &status));
+	(void)str_to_u64(str_take_until(&rest, "|"), &status);
 	has_retry_after = next_flag(&rest);
 	if (rest.len == 0)
 		return false;

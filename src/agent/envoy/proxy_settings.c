@@ -21,7 +21,7 @@ proxy_circuit_get(struct envoy *envoy, struct str key)
 	if (circuit == NULL) {
 		circuit = mem_zalloc(sizeof(*circuit) + key.len);
 		memcpy(circuit->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&envoy->circuits, str_from(circuit->key, key.len), circuit));
+		(void)map_put(&envoy->circuits, str_from(circuit->key, key.len), circuit);
 	}
 	return circuit;
 }

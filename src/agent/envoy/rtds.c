@@ -292,7 +292,7 @@ get_layer(struct envoy *envoy, struct str namespace, struct map *built)
 	if (layer == NULL) {
 		layer = mem_zalloc(sizeof(*layer));
 		add_all_clusters(envoy, namespace, layer);
-		IGNORE_RESULT(map_put(built, namespace, layer));
+		(void)map_put(built, namespace, layer);
 	}
 	return layer;
 }
@@ -326,7 +326,7 @@ send_layer(struct envoy *envoy, struct watcher *watcher, struct map *built, bool
 	/* The server disconnects a proxy that does not read. */
 	if (!only_if_changed || hash != watcher->sent_hash) {
 		watcher->sent_hash = hash;
-		IGNORE_RESULT(grpc_send(watcher->call, buf_str(&out)));
+		(void)grpc_send(watcher->call, buf_str(&out));
 	}
 	layer_fini(&limits);
 	buf_fini(&out);
@@ -396,7 +396,7 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 		return;
 	}
 	if (!rtds_is_shedding(envoy))
-		IGNORE_RESULT(rebuild_layer(envoy));
+		(void)rebuild_layer(envoy);
 	watcher = mem_zalloc(sizeof(*watcher));
 	*watcher = (struct watcher){ .call = call,
 		.name = str_from(mem_memdup0(name.p, name.len), name.len),
@@ -505,7 +505,7 @@ rtds_open(struct envoy *envoy)
 	envoy->rtds->unused_ns = clock_mono_ns() + RTDS_TTL_S * NS_PER_S;
 	/* Start from the clock, so that no version of an earlier process is reused. */
 	envoy->rtds->version = (uint64_t)clock_wall_ns();
-	IGNORE_RESULT(rebuild_layer(envoy));
+	(void)rebuild_layer(envoy);
 	write_file(envoy);
 }
 

@@ -95,7 +95,7 @@ add_response(struct envoy *envoy, struct str key, struct proxy_streams *streams,
 	response->request_bytes = entry->request_bytes;
 	response->body_bytes = entry->body_bytes;
 	response->seen_ns = clock_mono_ns();
-	IGNORE_RESULT(map_put(&streams->responses, id_key(&response->id), response));
+	(void)map_put(&streams->responses, id_key(&response->id), response);
 	return response;
 }
 

@@ -61,9 +61,9 @@ on_replica(void *arg, struct str name, struct str endpoint, uint64_t hash, unsig
 	if (!target->known)
 		return;
 	arena = arena_new();
-	IGNORE_RESULT(buckets_add_replica(ingest->buckets,
+	(void)buckets_add_replica(ingest->buckets,
 	    with_endpoint(arena, tick_metric_key(arena, key, target->spec.service), endpoint),
-	    metric_replica_id(key, hash), valid_s, clock_wall_ns() / NS_PER_S));
+	    metric_replica_id(key, hash), valid_s, clock_wall_ns() / NS_PER_S);
 	arena_free(arena);
 }
 
@@ -107,8 +107,8 @@ on_sample(void *arg, const struct metric_update *sample)
 		    &matched_generation, (uint32_t)MIN(sums.requests, METRIC_COUNT_MAX), false, -1,
 		    clock_mono_ns());
 	if (sample->object == ROW_CIRCUIT && sample->neutral != 0)
-		IGNORE_RESULT(admission_release(ingest->breakers, key, circuit->generation,
-		    (uint32_t)MIN(sample->neutral, METRIC_COUNT_MAX), now_ns));
+		(void)admission_release(ingest->breakers, key, circuit->generation,
+		    (uint32_t)MIN(sample->neutral, METRIC_COUNT_MAX), now_ns);
 	if (sample->object == ROW_CIRCUIT)
 		rejected_demand_add(ingest->breakers, key, sums.rejected);
 	else

@@ -14,7 +14,7 @@ struct agent_ingest;
 
 /* Creates the component and starts the collectors configured under `sources`. Borrows
  * its dependencies. Fails if a collector is misconfigured or cannot listen. */
-MUST_CHECK enum err agent_ingest_open(const struct agent_runtime *runtime,
+[[nodiscard]] enum err agent_ingest_open(const struct agent_runtime *runtime,
     const struct agent_state *state, struct breakers *breakers, struct actuator *actuator,
     struct agent_ingest **ret, struct diag *diag);
 
@@ -30,5 +30,5 @@ struct collector_set *agent_ingest_collectors(const struct agent_ingest *ingest)
 
 /* Replaces the collectors with those in `sources`, which is borrowed. Changes nothing if
  * it is invalid or a socket cannot be bound. */
-MUST_CHECK enum err agent_ingest_set_sources(struct agent_ingest *ingest, struct value sources,
+[[nodiscard]] enum err agent_ingest_set_sources(struct agent_ingest *ingest, struct value sources,
     struct diag *diag);

@@ -25,4 +25,4 @@ struct agent_ingest {
 };
 
 /* Starts the collectors and connects them to the metric buckets. */
-MUST_CHECK enum err collectors_open(struct agent_ingest *ingest, struct diag *diag);
+[[nodiscard]] enum err collectors_open(struct agent_ingest *ingest, struct diag *diag);

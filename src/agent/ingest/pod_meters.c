@@ -56,7 +56,7 @@ remove_unread(struct pod_meters *meters, uint64_t polls)
 
 		if (meters->now - pod->read_at < polls)
 			continue;
-		IGNORE_RESULT(map_delete(&meters->pods, entry->key));
+		(void)map_delete(&meters->pods, entry->key);
 		mem_free(pod->uid);
 		mem_free(pod);
 	}
@@ -82,7 +82,7 @@ on_reading(void *arg, const struct pod_reading *reading)
 	if (pod == NULL) {
 		pod = mem_zalloc(sizeof(*pod));
 		pod->uid = mem_strdup(reading->uid);
-		IGNORE_RESULT(map_put(&meters->pods, str_from_c(pod->uid), pod));
+		(void)map_put(&meters->pods, str_from_c(pod->uid), pod);
 	}
 	pod->read_at = meters->now;
 	cpu_meter_add(&pod->meter,

@@ -21,7 +21,7 @@ extern const struct wire_spec push_api_signal_fields[];
 extern const size_t push_api_signal_n_fields;
 
 /* Checks an object from an application like wire_check(), but only logs an unknown field. */
-MUST_CHECK enum err push_api_check_fields(struct ratelimited_warning *warning, struct value v,
+[[nodiscard]] enum err push_api_check_fields(struct ratelimited_warning *warning, struct value v,
     const struct wire_spec fields[], size_t n_fields, const char *context, struct diag *diag);
 
 /* An outcome as an application or a proxy reports it. */
@@ -41,7 +41,7 @@ struct reported_outcome {
 
 /* Counts `n` outcomes. Returns ERR_BUSY and counts none if they would exceed the rate
  * limit, or the share of the sender's `namespace`. `arena` is scratch space. */
-MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
+[[nodiscard]] enum err push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
     struct str namespace, const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
     struct diag *diag);
 
@@ -49,10 +49,10 @@ MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest, struct ar
  * ERR_SYNTAX, ERR_INVAL or ERR_LIMIT if the body or all of its items are invalid, and
  * ERR_BUSY above the rate limit. Nothing is counted after an error. Unless `namespace` is
  * empty, the objects of all others are unknown. */
-MUST_CHECK enum err push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
+[[nodiscard]] enum err push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
     struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 
 /* Records the body of POST /v1/signals and builds the response in `arena`. Fails like
  * push_api_handle_outcomes(). */
-MUST_CHECK enum err push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
+[[nodiscard]] enum err push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
     struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag);

@@ -34,13 +34,13 @@ sweep(struct source_sums *sums, int64_t now_s, bool all)
 				group->sum += source->value;
 				continue;
 			}
-			IGNORE_RESULT(map_delete(&group->sources, s->key));
+			(void)map_delete(&group->sources, s->key);
 			mem_free(source);
 			namespace_share_release(&sums->sources, scoped_name_namespace(g->key), 1);
 		}
 		if (group->sources.n != 0)
 			continue;
-		IGNORE_RESULT(map_delete(&sums->groups, g->key));
+		(void)map_delete(&sums->groups, g->key);
 		map_fini(&group->sources);
 		mem_free(group);
 	}
@@ -67,7 +67,7 @@ source_sums_set(struct source_sums *sums, struct str key, struct str source, dou
 	if (group == NULL) {
 		group = mem_zalloc(sizeof(*group) + key.len);
 		memcpy(group->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&sums->groups, str_from(group->key, key.len), group));
+		(void)map_put(&sums->groups, str_from(group->key, key.len), group);
 	}
 	entry = map_get(&group->sources, source);
 	if (entry == NULL) {
@@ -76,7 +76,7 @@ source_sums_set(struct source_sums *sums, struct str key, struct str source, dou
 			return false;
 		entry = mem_zalloc(sizeof(*entry) + source.len);
 		memcpy(entry->name, source.p, source.len);
-		IGNORE_RESULT(map_put(&group->sources, str_from(entry->name, source.len), entry));
+		(void)map_put(&group->sources, str_from(entry->name, source.len), entry);
 	}
 	group->sum = MAX(group->sum - entry->value, 0.0) + value;
 	entry->value = value;

@@ -47,7 +47,7 @@ on_deleted(void *owner, struct str key)
 		link = &(*link)->next;
 	*link = autoscaler->next;
 	if (first != NULL)
-		IGNORE_RESULT(map_put(index, str_from_c(first->fields.reference), first));
+		(void)map_put(index, str_from_c(first->fields.reference), first);
 	workloads_invalidate(watch->autoscalers->workloads, autoscaler->fields.reference);
 	mem_free(autoscaler->fields.reference);
 	mem_free(autoscaler->title);
@@ -78,8 +78,8 @@ on_upsert(void *owner, struct str key, struct value object)
 	autoscaler->key = mem_memdup0(key.p, key.len);
 	autoscaler->fields = fields;
 	autoscaler->next = map_delete(index, str_from_c(autoscaler->fields.reference));
-	IGNORE_RESULT(map_put(index, str_from_c(autoscaler->fields.reference), autoscaler));
-	IGNORE_RESULT(map_put(&watch->objects, str_from(autoscaler->key, key.len), autoscaler));
+	(void)map_put(index, str_from_c(autoscaler->fields.reference), autoscaler);
+	(void)map_put(&watch->objects, str_from(autoscaler->key, key.len), autoscaler);
 	workloads_invalidate(watch->autoscalers->workloads, autoscaler->fields.reference);
 }
 

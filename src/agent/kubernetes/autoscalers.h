@@ -11,7 +11,7 @@ void autoscalers_free(struct autoscalers *autoscalers);
 
 /* Returns OK if all autoscalers of `namespace` are known, ERR_BUSY before that, or the
  * error of an informer. */
-MUST_CHECK enum err autoscalers_status(const struct autoscalers *autoscalers, const char *namespace,
+[[nodiscard]] enum err autoscalers_status(const struct autoscalers *autoscalers, const char *namespace,
     struct diag *diag);
 
 /* Returns the kind and name of a workload's autoscaler, or "". Of several, it prefers

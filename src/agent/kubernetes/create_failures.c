@@ -44,7 +44,7 @@ on_upsert(void *owner, struct str key, struct value event)
 	failure->uid = copy_field(event, "involvedObject.uid");
 	failure->time = copy_field(event, "lastTimestamp");
 	failure->message = copy_field(event, "message");
-	IGNORE_RESULT(map_put(&failures->events, str_from(failure->key, key.len), failure));
+	(void)map_put(&failures->events, str_from(failure->key, key.len), failure);
 }
 
 const char *

@@ -342,9 +342,9 @@ check_permission(struct workload_entry *entry, const struct pod *pod)
 	    (costs->checked_ns != 0 && !has_elapsed(costs->checked_ns, PERMISSION_RETRY_S)))
 		return;
 	costs->checked_ns = clock_mono_ns();
-	IGNORE_RESULT(send_patch(entry, &(struct removal_candidate){ .pod = pod, .mark = true },
+	(void)send_patch(entry, &(struct removal_candidate){ .pod = pod, .mark = true },
 	    (struct k8s_request){ .dry_run = true, .fn = on_permission_checked, .owner = entry },
-	    &costs->check_call, NULL));
+	    &costs->check_call, NULL);
 }
 
 void

@@ -27,7 +27,7 @@ struct k8s_client_config agent_kubernetes_config(const struct agent_runtime *run
 /* Creates the component without waiting for the API server. Sets `*ret` to NULL if
  * Kubernetes is not configured. Borrows `runtime`. Returns ERR_INVAL for an invalid
  * configuration. */
-MUST_CHECK enum err agent_kubernetes_open(const struct agent_runtime *runtime,
+[[nodiscard]] enum err agent_kubernetes_open(const struct agent_runtime *runtime,
     struct agent_kubernetes **ret, struct diag *diag);
 
 /* Frees the component, after all of its users have been closed. Accepts NULL. */

@@ -116,7 +116,7 @@ workload_object_read(struct workload_object *object, struct value from)
 	struct buf selector = { 0 };
 
 	read_common(object, from);
-	IGNORE_RESULT(kube_selector_format(k8s_field(from, "spec.selector"), &selector, NULL));
+	(void)kube_selector_format(k8s_field(from, "spec.selector"), &selector, NULL);
 	object->selector = mem_strdup(buf_cstr(&selector));
 	buf_fini(&selector);
 	object->has_ready = value_is_number(k8s_field(from, "status.readyReplicas"));

@@ -84,9 +84,9 @@ bool pod_cache_has_terminating(const struct pod_cache *cache, const char *namesp
  * list is in `arena`, and the pods are valid until the caller returns to the
  * event loop. Returns ERR_BUSY before the first list is complete, the informer's
  * error while it fails, and ERR_INVAL for an empty selector. */
-MUST_CHECK enum err pod_cache_select(struct pod_cache *cache, struct arena *arena,
+[[nodiscard]] enum err pod_cache_select(struct pod_cache *cache, struct arena *arena,
     const char *namespace, const char *selector, struct pod_list *ret, struct diag *diag);
 
 /* Counts the pods that pod_cache_select() would list, with the same errors. */
-MUST_CHECK enum err pod_cache_summarize(struct pod_cache *cache, const char *namespace,
+[[nodiscard]] enum err pod_cache_summarize(struct pod_cache *cache, const char *namespace,
     const char *selector, struct pod_summary *ret, struct diag *diag);

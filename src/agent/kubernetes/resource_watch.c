@@ -48,7 +48,7 @@ replace(struct resource_watch *watch, struct str key)
 	struct cached_object *object = mem_zalloc(sizeof(*object));
 
 	object->reference = evict(watch, key);
-	IGNORE_RESULT(map_put(&watch->objects, str_from_c(object->reference), object));
+	(void)map_put(&watch->objects, str_from_c(object->reference), object);
 	return object;
 }
 
@@ -122,7 +122,7 @@ get_watch(struct workloads *workloads, const struct k8s_resource *resource)
 		.too_large = on_too_large,
 		.error = on_error,
 		.owner = watch });
-	IGNORE_RESULT(map_put(&workloads->watches, str_from_c(watch->id), watch));
+	(void)map_put(&workloads->watches, str_from_c(watch->id), watch);
 	return watch;
 }
 
@@ -131,7 +131,7 @@ watch_free(struct resource_watch *watch)
 {
 	struct map_entry *e;
 
-	IGNORE_RESULT(map_delete(&watch->workloads->watches, str_from_c(watch->id)));
+	(void)map_delete(&watch->workloads->watches, str_from_c(watch->id));
 	k8s_informer_free(watch->informer);
 	for (size_t i = 0; (e = map_next(&watch->objects, &i)) != NULL;)
 		cached_object_free(e->data);
@@ -156,7 +156,7 @@ resource_watch_release(struct workload_entry *entry)
 		link = &(*link)->next_alias;
 	*link = entry->next_alias;
 	if (first != NULL)
-		IGNORE_RESULT(map_put(index, str_from_c(first->reference), first));
+		(void)map_put(index, str_from_c(first->reference), first);
 	workloads_invalidate(entry->workloads, entry->reference);
 	if (--entry->watch->n_users == 0)
 		watch_free(entry->watch);
@@ -191,7 +191,7 @@ resolve(struct workload_entry *entry, struct diag *diag)
 	    str_from_c(watch->kind), key.namespace, key.name);
 	workloads_invalidate(workloads, entry->reference);
 	entry->next_alias = map_delete(&workloads->by_reference, str_from_c(entry->reference));
-	IGNORE_RESULT(map_put(&workloads->by_reference, str_from_c(entry->reference), entry));
+	(void)map_put(&workloads->by_reference, str_from_c(entry->reference), entry);
 	return OK;
 }
 

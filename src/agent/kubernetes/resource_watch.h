@@ -6,7 +6,7 @@
 /* Finds the entry's object, and starts watching its resource if necessary. Sets `*ret`
  * to NULL if the object does not exist. Returns ERR_BUSY before the first list ends,
  * and otherwise the error of the key, of discovery or of the informer. */
-MUST_CHECK enum err resource_watch_get(struct workload_entry *entry,
+[[nodiscard]] enum err resource_watch_get(struct workload_entry *entry,
     const struct workload_object **ret, struct diag *diag);
 
 /* Detaches the entry from its watch, if any. The last user stops the informer. */

@@ -5,13 +5,13 @@
 
 /* Keeps `entry->scale` current. Returns OK if it describes the object `uid`, ERR_BUSY
  * before that, or the error of the last read. */
-MUST_CHECK enum err scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag);
+[[nodiscard]] enum err scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag);
 
 /* Copies `write`, and records the uid and the size that it must find unchanged. */
 void scale_init_write(struct workload_entry *entry, const struct workload_write *write);
 
 /* Sends the entry's write. Its `done` follows in a later loop iteration, unless this fails. */
-MUST_CHECK enum err scale_send_patch(struct workload_entry *entry, struct diag *diag);
+[[nodiscard]] enum err scale_send_patch(struct workload_entry *entry, struct diag *diag);
 
 /* Returns true if the entry's write is still allowed, and the workload is as it was when the
  * write began. */

@@ -24,8 +24,8 @@ claim_pods(struct workload_entry *entry, struct arena *arena, struct map *owners
 
 		if (other == NULL || strcmp(other->reference, entry->reference) == 0)
 			continue;
-		IGNORE_RESULT(map_put(partners, str_from_c(state->key), other));
-		IGNORE_RESULT(map_put(partners, str_from_c(other->public.key), entry));
+		(void)map_put(partners, str_from_c(state->key), other);
+		(void)map_put(partners, str_from_c(other->public.key), entry);
 	}
 }
 

@@ -118,7 +118,7 @@ struct workload_write {
 
 /* Starts to set the size of a writable workload that has no write in progress. Copies
  * `write`. The callback does not run after an error. */
-MUST_CHECK enum err workloads_scale(struct workloads *workloads, struct str key,
+[[nodiscard]] enum err workloads_scale(struct workloads *workloads, struct str key,
     const struct workload_write *write, struct diag *diag);
 
 /* Removes the deletion costs that earlier scale-ins have left on pods, until `until_ns`

@@ -14,7 +14,7 @@ bundle_progress_reset(struct resource *r, const struct row_active *active)
 
 	cause_clear(&p->state);
 	*p = (struct bundle_progress){ .ready = "False", .version = active->version };
-	IGNORE_RESULT(snprintf(p->digest, sizeof(p->digest), STR_FMT, STR_ARG(active->sha256)));
+	(void)snprintf(p->digest, sizeof(p->digest), STR_FMT, STR_ARG(active->sha256));
 }
 
 const char *

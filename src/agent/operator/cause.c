@@ -17,7 +17,7 @@ cause_set(struct cause *cause, const char *reason, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	utf8_sanitize(text);
 	mem_free(cause->message);

@@ -25,7 +25,7 @@ claim_get(struct resource_type *type, struct str key)
 		claim = mem_zalloc(sizeof(*claim));
 		claim->type = type;
 		claim->key = mem_memdup0(key.p, key.len);
-		IGNORE_RESULT(map_put(&type->op->claims, str_from_c(claim->key), claim));
+		(void)map_put(&type->op->claims, str_from_c(claim->key), claim);
 	}
 	return claim;
 }
@@ -34,7 +34,7 @@ static void
 claim_free(struct claim *claim)
 {
 	fair_queue_remove(&claim->type->op->commands, &claim->item);
-	IGNORE_RESULT(map_delete(&claim->type->op->claims, str_from_c(claim->key)));
+	(void)map_delete(&claim->type->op->claims, str_from_c(claim->key));
 	mem_free(claim->key);
 	mem_free(claim);
 }
@@ -231,12 +231,12 @@ claim_rows(struct kube_operator *op)
 
 	for (size_t i = 0; state_cache_next_target(op->cache, &i, &key, &target);)
 		if (str_eq_c(target->managed_by.agent, op->manager))
-			IGNORE_RESULT(claim_get(&op->types[KIND_TARGET], key));
+			(void)claim_get(&op->types[KIND_TARGET], key);
 	/* The cache also has a row NAME@INSTANCE for each instance of a circuit. */
 	for (size_t i = 0; state_cache_next_circuit(op->cache, &i, &key, &circuit);)
 		if (str_eq_c(circuit->managed_by.agent, op->manager) &&
 		    str_find(key, STR("@"), 0) < 0)
-			IGNORE_RESULT(claim_get(&op->types[KIND_CIRCUIT], key));
+			(void)claim_get(&op->types[KIND_CIRCUIT], key);
 }
 
 void

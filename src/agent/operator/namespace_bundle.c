@@ -82,7 +82,7 @@ bundle_get(struct kube_operator *op, struct str namespace)
 		*b = (struct namespace_bundle){ .op = op,
 			.namespace = mem_memdup0(namespace.p, namespace.len),
 			.is_stale = true };
-		IGNORE_RESULT(map_put(&op->namespaces, str_from_c(b->namespace), b));
+		(void)map_put(&op->namespaces, str_from_c(b->namespace), b);
 	}
 	return b;
 }
@@ -100,7 +100,7 @@ static void
 bundle_free(struct namespace_bundle *b)
 {
 	fair_queue_remove(&b->op->turns, &b->item);
-	IGNORE_RESULT(map_delete(&b->op->namespaces, str_from_c(b->namespace)));
+	(void)map_delete(&b->op->namespaces, str_from_c(b->namespace));
 	cause_clear(&b->all_held.cause);
 	cause_clear(&b->removal_failure.cause);
 	vec_fini(&b->members);
@@ -162,8 +162,8 @@ held_change_set(struct held_change *change, const struct namespace_bundle *b, en
     const char *text)
 {
 	cause_set(&change->cause, "RemovalFailed", "%s", text);
-	IGNORE_RESULT(snprintf(change->digest, sizeof(change->digest), "%.*s",
-	    e == ERR_HELD ? APPROVAL_DIGITS : 0, b->digest));
+	(void)snprintf(change->digest, sizeof(change->digest), "%.*s",
+	    e == ERR_HELD ? APPROVAL_DIGITS : 0, b->digest);
 }
 
 /* An edit may be invalid alone, and valid but held together with the others. */
@@ -595,8 +595,8 @@ start_turns(struct kube_operator *op)
 
 	while (op->n_turns < NAMESPACE_COMMANDS_MAX && operator_may_write(op) &&
 	    (item = fair_queue_pop(&op->turns)) != NULL)
-		IGNORE_RESULT(send_command(CONTAINER_OF(item, struct namespace_bundle, item),
-		    "resource status", value_object_from(NULL, 0), STR(""), on_read, NULL));
+		(void)send_command(CONTAINER_OF(item, struct namespace_bundle, item),
+		    "resource status", value_object_from(NULL, 0), STR(""), on_read, NULL);
 }
 
 /* -- All namespaces --------------------------------------------------------- */
@@ -610,7 +610,7 @@ namespace_bundles_compare(struct kube_operator *op, struct value fingerprints)
 		return;
 	for (uint32_t i = 0; i < fingerprints.len; i++)
 		if (fingerprints.pairs[i].key.tag == VALUE_STRING)
-			IGNORE_RESULT(bundle_get(op, value_str(fingerprints.pairs[i].key)));
+			(void)bundle_get(op, value_str(fingerprints.pairs[i].key));
 	for (size_t i = 0; (entry = map_next(&op->namespaces, &i)) != NULL;) {
 		struct namespace_bundle *b = entry->data;
 

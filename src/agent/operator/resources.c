@@ -28,9 +28,9 @@ resource_new(struct resource_type *type, struct str id, struct value object)
 	r->namespace = k8s_strdup(object, "metadata.namespace");
 	r->name = k8s_strdup(object, "metadata.name");
 	r->uid = k8s_strdup(object, "metadata.uid");
-	IGNORE_RESULT(clock_parse_rfc3339(k8s_string(object, "metadata.creationTimestamp"),
-	    &r->created_ns));
-	IGNORE_RESULT(map_put(&type->op->resources, str_from_c(r->id), r));
+	(void)clock_parse_rfc3339(k8s_string(object, "metadata.creationTimestamp"),
+	    &r->created_ns);
+	(void)map_put(&type->op->resources, str_from_c(r->id), r);
 	return r;
 }
 
@@ -68,7 +68,7 @@ resource_free(struct resource *r)
 	else
 		resource_release(r, true);
 	status_writer_remove(r);
-	IGNORE_RESULT(map_delete(&r->type->op->resources, str_from_c(r->id)));
+	(void)map_delete(&r->type->op->resources, str_from_c(r->id));
 	for (size_t i = 0; i < ARRAY_LEN(causes); i++)
 		cause_clear(causes[i]);
 	for (size_t i = 0; i < ARRAY_LEN(strings); i++)
@@ -218,7 +218,7 @@ resource_set_approval(struct resource *r, struct value object)
 
 	if (str_eq_c(text, r->approval))
 		return;
-	IGNORE_RESULT(snprintf(r->approval, sizeof(r->approval), STR_FMT, STR_ARG(text)));
+	(void)snprintf(r->approval, sizeof(r->approval), STR_FMT, STR_ARG(text));
 	r->sync_retry = (struct retry){ 0 };
 	if (r->type->kind == KIND_RULE_SET)
 		namespace_bundle_update(r);
@@ -439,7 +439,7 @@ elect(struct resource *r, struct map *winners)
 		resource_release(r, false);
 		return;
 	}
-	IGNORE_RESULT(map_put(winners, str_from_c(r->key), r));
+	(void)map_put(winners, str_from_c(r->key), r);
 	if (r->type->kind == KIND_BUNDLE) {
 		policy_bundle_set_owner(op, r);
 		return;

@@ -21,14 +21,14 @@ struct rule_parts {
 };
 
 /* Returns ERR_INVAL unless `files` is a valid `spec.files`. The contents are not parsed. */
-MUST_CHECK enum err rule_files_check(struct value files, struct diag *diag);
+[[nodiscard]] enum err rule_files_check(struct value files, struct diag *diag);
 
 /* Returns the part of the RuleSet with this uid, or NULL. */
 struct rule_part *rule_files_find(const struct rule_parts *parts, struct str uid);
 
 /* Appends the archive, which does not depend on the order of the parts. Returns ERR_EXISTS if two
  * parts have the same file, ERR_REFUSED for an unsafe path, or ERR_LIMIT. */
-MUST_CHECK enum err rule_files_pack(const struct rule_parts *parts, struct buf *out,
+[[nodiscard]] enum err rule_files_pack(const struct rule_parts *parts, struct buf *out,
     struct diag *diag);
 
 /* Reads the parts of such an archive into `arena`. Returns false if it is not one. */

@@ -66,7 +66,7 @@ batch_free(struct batch *batch)
 static void
 end_read(struct plugin_batcher *batcher, struct plugin_read *read)
 {
-	IGNORE_RESULT(map_delete(&batcher->reads, id_key(&read->id)));
+	(void)map_delete(&batcher->reads, id_key(&read->id));
 	read->state = PLUGIN_READ_IDLE;
 }
 
@@ -217,7 +217,7 @@ plugin_read_start(struct plugin_batcher *batcher, struct plugin_read *read)
 	assert(read->state == PLUGIN_READ_IDLE);
 	read->state = PLUGIN_READ_QUEUED;
 	read->id = ++batcher->last_id;
-	IGNORE_RESULT(map_put(&batcher->reads, id_key(&read->id), read));
+	(void)map_put(&batcher->reads, id_key(&read->id), read);
 	net_timer_start(batcher->timer, 0, 0);
 }
 

@@ -136,7 +136,7 @@ suspension_key(const struct plugin_call *call)
 static void
 finish_call(struct plugin_call *call, const struct plugin_response *response)
 {
-	IGNORE_RESULT(map_delete(&call->plugin->calls, id_key(&call->id)));
+	(void)map_delete(&call->plugin->calls, id_key(&call->id));
 	net_timer_free(call->timer);
 	if (call->request.done != NULL)
 		call->request.done(call->request.owner, response);
@@ -238,7 +238,7 @@ plugin_call(struct plugin *plugin, const struct plugin_request *request)
 		call->request.target = arena_strdup(arena, request->target);
 	if (request->timeout_ms == 0)
 		call->request.timeout_ms = plugin->runtime->config->hook_ms;
-	IGNORE_RESULT(map_put(&plugin->calls, id_key(&call->id), call));
+	(void)map_put(&plugin->calls, id_key(&call->id), call);
 	net_timer_start(call->timer, call->request.timeout_ms, 0);
 	net_timer_start(plugin->dispatcher, 0, 0);
 	return call;
@@ -409,8 +409,8 @@ suspend(const struct plugin_call *call)
 	if (suspension == NULL) {
 		suspension = mem_zalloc(sizeof(*suspension) + key.len + 1);
 		memcpy(suspension->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&plugin->suspensions, str_from_c(suspension->key),
-		    suspension));
+		(void)map_put(&plugin->suspensions, str_from_c(suspension->key),
+		    suspension);
 	}
 	suspension->until_ns = clock_mono_ns() +
 	    (int64_t)backoff_delay(first_ns, SUSPENSION_TIMEOUTS_MAX * first_ns,
@@ -590,7 +590,7 @@ plugins_reload(struct plugins *plugins, const struct agent_config *config)
 		plugin->runtime = plugins->runtime;
 		plugin->name = mem_strdup(configs->items[i].name);
 		plugin->dispatcher = net_timer_new(plugins->runtime->loop, dispatch, plugin);
-		IGNORE_RESULT(map_put(&plugins->by_name, str_from_c(plugin->name), plugin));
+		(void)map_put(&plugins->by_name, str_from_c(plugin->name), plugin);
 	}
 	for (size_t i = 0; (entry = map_next(&plugins->by_name, &i)) != NULL;)
 		configure(entry->data, configs);
@@ -685,7 +685,7 @@ check_plugin(struct plugin *plugin, struct diag *diag)
 {
 	start(plugin);
 	while (plugin->hello != NULL)
-		IGNORE_RESULT(uv_run(plugin->runtime->loop, UV_RUN_ONCE));
+		(void)uv_run(plugin->runtime->loop, UV_RUN_ONCE);
 	return plugin->process != NULL ?
 	    OK :
 	    err_set(diag, ERR_INVAL, "plugins: %s: %s", plugin->name, plugin->error);
@@ -705,7 +705,7 @@ plugins_check(const struct agent_config *config, struct diag *diag)
 	for (size_t i = 0; e == OK && (entry = map_next(&plugins->by_name, &i)) != NULL;)
 		e = check_plugin(entry->data, diag);
 	plugins_close(plugins);
-	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	MUST(uv_loop_close(&loop) == 0);
 	return e;
 }

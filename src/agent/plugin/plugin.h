@@ -42,11 +42,11 @@ void plugins_reload(struct plugins *plugins, const struct agent_config *config);
 
 /* Starts each plugin of a validated configuration, verifies its answer to hello, and kills it.
  * Blocks, and makes the process ignore SIGPIPE. */
-MUST_CHECK enum err plugins_check(const struct agent_config *config, struct diag *diag);
+[[nodiscard]] enum err plugins_check(const struct agent_config *config, struct diag *diag);
 
 /* Finds the plugin `name` for a target. Returns ERR_NOTFOUND if there is none, and ERR_DENIED
  * if the target may not use it. Look it up before each call, because a reload changes both. */
-MUST_CHECK enum err plugins_find(const struct plugins *plugins, struct str name, struct str key,
+[[nodiscard]] enum err plugins_find(const struct plugins *plugins, struct str name, struct str key,
     const struct row_target *row, struct plugin **ret, struct diag *diag);
 
 /* Returns the shortest interval at which to poll the plugin, or 0 if it has named none. */

@@ -54,7 +54,7 @@ plugin_process_kill(struct plugin_process *process)
 	if (process->exited)
 		uv_close((uv_handle_t *)&process->child, on_closed);
 	else
-		IGNORE_RESULT(kill(-process->child.pid, SIGKILL));
+		(void)kill(-process->child.pid, SIGKILL);
 	uv_close((uv_handle_t *)&process->in, on_closed);
 	uv_close((uv_handle_t *)&process->out, on_closed);
 	uv_close((uv_handle_t *)&process->errors, on_closed);
@@ -125,7 +125,7 @@ on_child_exit(uv_process_t *child, int64_t status, int signal)
 		uv_close((uv_handle_t *)child, on_closed);
 		return;
 	}
-	IGNORE_RESULT(kill(-child->pid, SIGKILL)); /* A program that it started must not write. */
+	(void)kill(-child->pid, SIGKILL); /* A program that it started must not write. */
 	schedule_end(process);
 }
 
@@ -169,7 +169,7 @@ on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	bool is_output = stream == (uv_stream_t *)&process->out;
 
 	if (n < 0) {
-		IGNORE_RESULT(uv_read_stop(stream));
+		(void)uv_read_stop(stream);
 		process->open_pipes--;
 		if (is_output || process->exited)
 			schedule_end(process);

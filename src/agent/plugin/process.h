@@ -18,12 +18,12 @@ struct plugin_process_config {
 };
 
 /* Starts the program in its own process group. Returns ERR_IO if it cannot start. */
-MUST_CHECK enum err plugin_process_start(uv_loop_t *loop,
+[[nodiscard]] enum err plugin_process_start(uv_loop_t *loop,
     const struct plugin_process_config *config, struct plugin_process **ret, struct diag *diag);
 
 /* Queues a copy of `line`, which has its newline. Returns false if the program has left too
  * much input unread. */
-MUST_CHECK bool plugin_process_write(struct plugin_process *process, struct str line);
+[[nodiscard]] bool plugin_process_write(struct plugin_process *process, struct str line);
 
 /* Sends SIGKILL to the process group. No callback follows, and the process frees itself once
  * it has exited. Callbacks may call it. Accepts NULL. */

@@ -82,8 +82,8 @@ add_durations(struct series_totals *durations, struct str suffix, const struct e
 	/* The bucket +Inf comes last, so a histogram with too many bounds gives no durations, and
 	 * the target reports them as missing. */
 	else if (str_eq_c(suffix, "_bucket"))
-		IGNORE_RESULT(series_totals_add_bucket(durations,
-		    exposition_labels(&s->sample, pairs), s->value));
+		(void)series_totals_add_bucket(durations,
+		    exposition_labels(&s->sample, pairs), s->value);
 }
 
 static void

@@ -329,8 +329,8 @@ ingress_target_end_round(struct ingress_target *target, const struct proxy_resul
 	if (!target->is_partial && !sums.has_any_waiting)
 		target->lost_s = 0;
 	if (target->arrivals.v[ARRIVAL_COUNTERS] != 0)
-		IGNORE_RESULT(polled_target_report(target->owner, METRIC_ENDPOINT_INGRESS,
-		    &(struct metric_update){ .arrivals = target->arrivals }));
+		(void)polled_target_report(target->owner, METRIC_ENDPOINT_INGRESS,
+		    &(struct metric_update){ .arrivals = target->arrivals });
 }
 
 /* Each second */
@@ -364,5 +364,5 @@ ingress_target_count_calls(struct ingress_target *target)
 	}
 	/* At the limit of keys, the agent reports a problem of its own. */
 	if (update->counts_calls || update->arrivals.v[ARRIVAL_COUNTERS] != 0)
-		IGNORE_RESULT(polled_target_report(target->owner, METRIC_ENDPOINT_INGRESS, update));
+		(void)polled_target_report(target->owner, METRIC_ENDPOINT_INGRESS, update);
 }

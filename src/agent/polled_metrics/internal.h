@@ -131,7 +131,7 @@ const struct row_target_spec *polled_target_spec(const struct polled_target *tar
 double polled_target_slo_ms(const struct polled_target *target);
 
 /* Lists the target's pods, like pod_cache_select(). */
-MUST_CHECK enum err polled_target_pods(const struct polled_target *target, struct arena *arena,
+[[nodiscard]] enum err polled_target_pods(const struct polled_target *target, struct arena *arena,
     struct pod_list *ret, struct diag *diag);
 
 /* Returns the size that the target's platform was asked for, or 0 if that is unknown. */

@@ -63,7 +63,7 @@ replica_get(struct plugin_counters *counters, struct str id)
 	if (replica == NULL) {
 		replica = mem_zalloc(sizeof(*replica) + id.len);
 		memcpy(replica->id, id.p, id.len);
-		IGNORE_RESULT(map_put(&counters->replicas, str_from(replica->id, id.len), replica));
+		(void)map_put(&counters->replicas, str_from(replica->id, id.len), replica);
 	}
 	return replica;
 }

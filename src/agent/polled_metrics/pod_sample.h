@@ -40,7 +40,7 @@ uint64_t sample_age_s(int64_t measured_ms, int64_t now_ms);
 
 /* Builds the sample of a resource, or of plain values if `query` is NULL. Returns
  * ERR_NOTFOUND if no pod was measured, or if a container or a request is missing. */
-MUST_CHECK enum err pod_sample_build(const struct pod_list *pods, const struct map *readings,
+[[nodiscard]] enum err pod_sample_build(const struct pod_list *pods, const struct map *readings,
     const struct resource_query *query, int64_t now_ms, struct wire_sample *ret, struct diag *diag);
 
 /* Adds an amount that is not negative to a sum of a sample, which saturates. */

@@ -33,7 +33,7 @@ void series_query_set_dialect(struct series_query *query, struct arena *arena, s
 
 /* Sums the series that match the query. Returns ERR_NOTFOUND if there is
  * none, and ERR_LIMIT beyond TOTALS_BUCKETS_MAX. No error quotes `text`. */
-MUST_CHECK enum err series_totals_parse(struct str text, const struct series_query *query,
+[[nodiscard]] enum err series_totals_parse(struct str text, const struct series_query *query,
     struct series_totals *ret, struct diag *diag);
 
 /* Adds `count` to the bucket that the label `le` names. Returns false beyond TOTALS_BUCKETS_MAX. */

@@ -47,7 +47,7 @@ write_in_place(const char *path, struct str content, bool append, struct diag *d
 	e = file_write_all(fd, content.p, content.len, diag);
 	if (e == OK && append && fdatasync(fd) != 0)
 		e = err_errno(diag, "fdatasync");
-	IGNORE_RESULT(close(fd));
+	(void)close(fd);
 	return e;
 }
 
@@ -170,7 +170,7 @@ file_writer_submit(struct file_writer *writer, struct file_write request)
 			request.done(request.owner, &diag);
 		return;
 	}
-	IGNORE_RESULT(map_put(&writer->waiting, str_from(job->path, len), job));
+	(void)map_put(&writer->waiting, str_from(job->path, len), job);
 	start_batch(writer);
 }
 

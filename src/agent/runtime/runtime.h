@@ -24,7 +24,7 @@ struct agent_runtime {
 /* Loads the credentials and parses the controller addresses. Borrows `loop` and
  * `config`. Returns ERR_INVAL for a malformed address or another agent's certificate,
  * and ERR_DENIED for a remote controller without credentials or `insecure`. */
-MUST_CHECK enum err agent_runtime_open(uv_loop_t *loop, const struct agent_config *config,
+[[nodiscard]] enum err agent_runtime_open(uv_loop_t *loop, const struct agent_config *config,
     struct agent_runtime **ret, struct diag *diag);
 
 /* Frees the runtime after all components have been closed. Accepts NULL. */

@@ -32,7 +32,7 @@ struct http_listener_config agent_auth_config(struct agent_listeners *listeners,
     const char *address);
 
 /* Starts the HTTP servers for http-address and the Unix socket. */
-MUST_CHECK enum err agent_http_listen(struct agent_listeners *listeners, struct diag *diag);
+[[nodiscard]] enum err agent_http_listen(struct agent_listeners *listeners, struct diag *diag);
 
 /* Starts the gRPC server if grpc-address is set. */
-MUST_CHECK enum err agent_grpc_listen(struct agent_listeners *listeners, struct diag *diag);
+[[nodiscard]] enum err agent_grpc_listen(struct agent_listeners *listeners, struct diag *diag);

@@ -10,7 +10,7 @@ struct agent_listeners;
 
 /* Listens on http-address, socket and grpc-address, as far as they are set. Borrows its
  * dependencies. Fails if an address cannot be bound, or is remote and not secured. */
-MUST_CHECK enum err agent_listeners_open(const struct agent_runtime *runtime,
+[[nodiscard]] enum err agent_listeners_open(const struct agent_runtime *runtime,
     const struct agent_state *state, struct breakers *breakers, struct agent_ingest *ingest,
     struct agent_api *api, struct envoy *envoy, const struct agent_sync *sync,
     struct agent_listeners **ret, struct diag *diag);

@@ -126,10 +126,10 @@ circuit_acquire(struct circuit_watches *watches, struct str namespace, struct st
 	if (circuit == NULL) {
 		circuit = mem_zalloc(sizeof(*circuit));
 		circuit->name = mem_memdup0(name.p, name.len);
-		IGNORE_RESULT(snprintf(circuit->namespace, sizeof(circuit->namespace), STR_FMT,
-		    STR_ARG(namespace)));
+		(void)snprintf(circuit->namespace, sizeof(circuit->namespace), STR_FMT,
+		    STR_ARG(namespace));
 		namespace_share_add(&watches->names, namespace, 1);
-		IGNORE_RESULT(map_put(&watches->circuits, str_from_c(circuit->name), circuit));
+		(void)map_put(&watches->circuits, str_from_c(circuit->name), circuit);
 	}
 	circuit->n_watches++;
 	return circuit;
@@ -144,7 +144,7 @@ watch_fini(struct circuit_watches *watches, struct watch *watch)
 		mem_free(watch->circuits.items[i].alias);
 		if (--circuit->n_watches != 0)
 			continue;
-		IGNORE_RESULT(map_delete(&watches->circuits, str_from_c(circuit->name)));
+		(void)map_delete(&watches->circuits, str_from_c(circuit->name));
 		namespace_share_release(&watches->names, str_from_c(circuit->namespace), 1);
 		buf_fini(&circuit->status);
 		mem_free(circuit->name);
@@ -237,7 +237,7 @@ on_before_sleep(uv_prepare_t *handle)
 	    MIN(SCAN_IDLE_MS * NS_PER_MS,
 		SCAN_PAUSE_MIN_MS * NS_PER_MS + SCAN_PAUSE_FACTOR * cpu_ns);
 	if (watches->streams.n == 0)
-		IGNORE_RESULT(uv_prepare_stop(handle));
+		(void)uv_prepare_stop(handle);
 	else
 		net_timer_start(watches->wakeup, SCAN_IDLE_MS, 0);
 }
@@ -313,7 +313,7 @@ watch_start(struct circuit_watches *watches, struct arena *arena, const struct s
 	response->content_type = "application/x-ndjson";
 	watch_write_snapshot(&watch, &response->body);
 	vec_push(&watches->streams, watch);
-	IGNORE_RESULT(uv_prepare_start(&watches->before_sleep, on_before_sleep));
+	(void)uv_prepare_start(&watches->before_sleep, on_before_sleep);
 }
 
 void

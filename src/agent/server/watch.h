@@ -22,7 +22,7 @@ void circuit_watches_free(struct circuit_watches *watches);
 
 /* Splits a comma-separated list into distinct names, which borrow from `list`. Returns
  * ERR_INVAL for an invalid name and ERR_LIMIT for too many. */
-MUST_CHECK enum err circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX],
+[[nodiscard]] enum err circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX],
     size_t *ret_n, struct diag *diag);
 
 /* Starts a stream, or responds with 400 for invalid names and 503 at a limit. */

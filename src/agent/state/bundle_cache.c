@@ -70,7 +70,7 @@ add_layer(struct bundle_cache *cache, struct str name)
 
 	layer->name = mem_memdup0(name.p, name.len);
 	layer->level = scope_level(scope_parse(name));
-	IGNORE_RESULT(map_put(&cache->layers, str_from_c(layer->name), layer));
+	(void)map_put(&cache->layers, str_from_c(layer->name), layer);
 	return layer;
 }
 
@@ -99,7 +99,7 @@ unload(struct cached_layer *layer)
 static void
 remove_layer(struct bundle_cache *cache, struct cached_layer *layer)
 {
-	IGNORE_RESULT(map_delete(&cache->layers, str_from_c(layer->name)));
+	(void)map_delete(&cache->layers, str_from_c(layer->name));
 	set_wanted(layer, NULL);
 	unload(layer);
 	mem_free(layer->name);
@@ -530,10 +530,10 @@ find_namespaces(const struct bundle_cache *cache, struct map *set)
 	struct str key;
 
 	for (size_t i = 0; state_cache_next_circuit(cache->state_cache, &i, &key, &circuit);)
-		IGNORE_RESULT(map_put(set, namespace_name(key), NULL));
+		(void)map_put(set, namespace_name(key), NULL);
 	for (size_t i = 0; state_cache_next_target(cache->state_cache, &i, &key, &target);)
 		if (str_eq_c(row_target_lease(target).agent, cache->runtime->config->id))
-			IGNORE_RESULT(map_put(set, namespace_name(key), NULL));
+			(void)map_put(set, namespace_name(key), NULL);
 	for (size_t i = 0; (entry = map_next(set, &i)) != NULL;)
 		hash ^= hash_bytes(entry->key.p, entry->key.len);
 	return hash;

@@ -156,6 +156,6 @@ compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query q
 	eval.precomputed = prepared->precomputed;
 	e = rego_eval_value(prepared->query, &eval, arena, ret, &errors);
 	if (e != OK && diag != NULL)
-		IGNORE_RESULT(err_set(diag, e, "%.900s", format_errors(arena, &errors)));
+		(void)err_set(diag, e, "%.900s", format_errors(arena, &errors));
 	return e;
 }

@@ -67,6 +67,6 @@ struct rego_eval compiled_bundle_eval_options(const struct policy_eval_options *
 
 /* Evaluates a prepared query within fixed fuel and memory limits. The result may be
  * undefined, and borrows from both `arena` and `compiled`. `diag` may be NULL. */
-MUST_CHECK enum err compiled_bundle_eval(const struct compiled_bundle *compiled,
+[[nodiscard]] enum err compiled_bundle_eval(const struct compiled_bundle *compiled,
     enum policy_query query, const struct policy_eval_options *options, struct arena *arena,
     struct value *ret, struct diag *diag);

@@ -2,7 +2,6 @@
  * is some seconds old when it arrives, so the cache may have changed since. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { DIGEST_LOG_MAX = 1024 }; /* Two seconds at the highest rate of publications. */

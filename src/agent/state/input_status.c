@@ -53,7 +53,7 @@ expire(struct map *map, unsigned seconds)
 		input->age_s += seconds;
 		if (input->age_s < ENTRY_TTL_S)
 			continue;
-		IGNORE_RESULT(map_delete(map, entry->key));
+		(void)map_delete(map, entry->key);
 		mem_free(input->name);
 		mem_free(input->error);
 		mem_free(input->namespace);
@@ -89,7 +89,7 @@ touch(struct map *map, struct str name)
 	if (input == NULL) {
 		input = mem_zalloc(sizeof(*input));
 		input->name = mem_memdup0(name.p, name.len);
-		IGNORE_RESULT(map_put(map, str_from(input->name, name.len), input));
+		(void)map_put(map, str_from(input->name, name.len), input);
 	}
 	input->age_s = 0;
 	return input;
@@ -103,7 +103,7 @@ input_status_set_source(struct input_status *inputs, const char *name, const cha
 	mem_free(input->error);
 	input->error = error == NULL ? NULL : mem_strdup(error);
 	if (error != NULL)
-		IGNORE_RESULT(redact_urls(input->error));
+		(void)redact_urls(input->error);
 }
 
 void
@@ -233,7 +233,7 @@ list_refusals(struct listing *out, const struct map *refusals)
 			struct str namespace = str_from_c(input->namespace);
 
 			if (!map_has(&first, namespace))
-				IGNORE_RESULT(map_put(&first, namespace, input));
+				(void)map_put(&first, namespace, input);
 			if ((map_get(&first, namespace) == input) == (pass == 0) &&
 			    n++ < LIMITED_LISTED_MAX)
 				list_input(out, entry->key, NULL);

@@ -110,7 +110,7 @@ add_documents(struct layer_input *input, const struct policy_listing *listing,
 			copy_str(arena, document->entry.path),
 			copy_str(arena, document->entry.sha256), document->entry.is_stale };
 		avec_push(arena, &input->catalog.documents, entry);
-		IGNORE_RESULT(map_put(&by_digest, entry.sha256, document));
+		(void)map_put(&by_digest, entry.sha256, document);
 	}
 	list = catalog_document_list(arena, &input->catalog, bundle->scope);
 	while (document_list_next(&list, &entry)) {

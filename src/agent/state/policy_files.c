@@ -59,7 +59,7 @@ policy_files_get(struct policy_files *files, enum policy_file_kind kind, struct 
 	memcpy(file->sha256, sha256.p, MIN(sha256.len, sizeof(file->sha256) - 1));
 	write_path(files, kind, sha256, &path);
 	file->path = buf_take(&path);
-	IGNORE_RESULT(map_put(&files->by_path, str_from_c(file->path), file));
+	(void)map_put(&files->by_path, str_from_c(file->path), file);
 	return file;
 }
 
@@ -295,7 +295,7 @@ policy_files_poll(struct policy_files *files)
 		if (files->writer != NULL)
 			file_writer_submit(files->writer,
 			    (struct file_write){ .path = file->path, .mode = FILE_WRITE_REMOVE });
-		IGNORE_RESULT(map_delete(&files->by_path, entry->key));
+		(void)map_delete(&files->by_path, entry->key);
 		file_free(files, file);
 	}
 }

@@ -76,7 +76,7 @@ struct policy_file_source {
 struct policy_file_source policy_file_locate(struct policy_file *file);
 
 /* Appends the file's bytes to `out`, and verifies them. Any thread may call it. */
-MUST_CHECK enum err policy_file_read(const struct policy_file_source *source, struct buf *out,
+[[nodiscard]] enum err policy_file_read(const struct policy_file_source *source, struct buf *out,
     struct diag *diag);
 
 /* Makes a file that could not be read count as missing. */

@@ -62,8 +62,8 @@ clear_rows(struct state_cache *cache)
 	map_fini(&cache->rows);
 	/* Keep the instance rows, because their callers will use them again. */
 	for (i = 0; i < cache->instances.n; i++)
-		IGNORE_RESULT(map_put(&cache->rows, str_from_c(cache->instances.items[i]->id),
-		    cache->instances.items[i]));
+		(void)map_put(&cache->rows, str_from_c(cache->instances.items[i]->id),
+		    cache->instances.items[i]);
 	cache->index_stale = cache->instances.n != 0;
 }
 
@@ -99,7 +99,7 @@ state_cache_close(struct state_cache *cache)
 	namespace_share_clear(&cache->instance_share);
 	map_fini(&cache->rows);
 	if (cache->lock >= 0)
-		IGNORE_RESULT(close(cache->lock));
+		(void)close(cache->lock);
 	arena_free(cache->index_arena);
 	mem_free(cache->zone);
 	mem_free(cache->path);
@@ -278,7 +278,7 @@ log_ambiguous_name(struct state_cache *cache, const struct row *row, const struc
 	if (cache->logged_names.n < LOGGED_NAMES_MAX &&
 	    !map_has(&cache->logged_names, buf_str(&logged))) {
 		owned = buf_take(&logged);
-		IGNORE_RESULT(map_put(&cache->logged_names, str_from_c(owned), owned));
+		(void)map_put(&cache->logged_names, str_from_c(owned), owned);
 		log_info("short name is ambiguous, so applications must use a longer key suffix: "
 			 "first=%s second=%s name=" STR_FMT,
 		    row->id, other->id, STR_ARG(name));
@@ -425,7 +425,7 @@ put_row(struct state_cache *cache, struct str kind, struct str key, struct value
 	if (is_new) {
 		row = mem_zalloc(sizeof(*row));
 		row->id = buf_take(&id);
-		IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
+		(void)map_put(&cache->rows, str_from_c(row->id), row);
 	}
 	buf_fini(&id);
 	cache->digests.sum -= row->digest;
@@ -835,7 +835,7 @@ instance_find(struct state_cache *cache, struct str name, ptrdiff_t at, struct s
 		if (instance_refresh(cache, row) &&
 		    namespace_share_acquire(&cache->instance_share, scoped_name_namespace(key), 1,
 			NULL) == OK) {
-			IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
+			(void)map_put(&cache->rows, str_from_c(row->id), row);
 			vec_push(&cache->instances, row);
 		} else {
 			row_free(row);

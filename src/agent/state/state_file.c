@@ -62,7 +62,7 @@ state_file_decode(struct str *rest, struct arena *arena, struct state_record *re
 	body = str_from(rest->p + len, strtoul(digits, NULL, 16));
 	if (body.len > rest->len - len)
 		return false;
-	IGNORE_RESULT(format_header(body, header));
+	(void)format_header(body, header);
 	if (memcmp(rest->p, header, len) != 0 ||
 	    value_from_msgpack(arena, body, NULL, &value, NULL) != OK ||
 	    wire_check_types(value, fields, ARRAY_LEN(fields), "state", NULL) != OK)
@@ -92,7 +92,7 @@ state_file_lock(const char *dir, int *ret_fd, struct diag *diag)
 	if (e == OK)
 		*ret_fd = fd;
 	else if (fd >= 0)
-		IGNORE_RESULT(close(fd));
+		(void)close(fd);
 	buf_fini(&path);
 	return e;
 }

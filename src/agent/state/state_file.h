@@ -23,4 +23,4 @@ bool state_file_decode(struct str *rest, struct arena *arena, struct state_recor
 
 /* Locks `dir` with flock(2), because two agents would delete each other's files.
  * Closing `*ret_fd` releases the lock. Returns ERR_BUSY if the lock is held. */
-MUST_CHECK enum err state_file_lock(const char *dir, int *ret_fd, struct diag *diag);
+[[nodiscard]] enum err state_file_lock(const char *dir, int *ret_fd, struct diag *diag);

@@ -41,7 +41,7 @@ state_store_mark(struct state_cache *cache, struct str id)
 	if (store->rewrite || map_has(&store->unsaved, id))
 		return;
 	copy = mem_memdup0(id.p, id.len);
-	IGNORE_RESULT(map_put(&store->unsaved, str_from(copy, id.len), copy));
+	(void)map_put(&store->unsaved, str_from(copy, id.len), copy);
 }
 
 const char *

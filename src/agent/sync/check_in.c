@@ -81,7 +81,7 @@ is_outsider(const struct check_in *self, uint64_t id)
 static void
 set_suspect(struct check_in *self, struct str subject)
 {
-	IGNORE_RESULT(snprintf(self->suspect, sizeof(self->suspect), STR_FMT, STR_ARG(subject)));
+	(void)snprintf(self->suspect, sizeof(self->suspect), STR_FMT, STR_ARG(subject));
 	self->suspected_ns = clock_mono_ns();
 	self->unsaved = true;
 	for (size_t i = 0; i < AGENT_CONTROLLERS_MAX; i++)
@@ -234,8 +234,8 @@ handle_response(struct check_in_peer *peer, struct arena *arena, const struct wi
 	peer->responded_ns = clock_mono_ns();
 	peer->member = msg->member;
 	peer->version = msg->version;
-	IGNORE_RESULT(snprintf(peer->cluster, sizeof(peer->cluster), STR_FMT,
-	    STR_ARG(msg->cluster)));
+	(void)snprintf(peer->cluster, sizeof(peer->cluster), STR_FMT,
+	    STR_ARG(msg->cluster));
 	if (!is_foreign(peer))
 		set_members(sync, msg->members);
 	if (!is_foreign(peer) && msg->revision != UINT64_MAX)

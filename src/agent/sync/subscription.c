@@ -120,7 +120,7 @@ static void
 reject_revision(struct subscription *sub, uint64_t revision, const struct diag *diag)
 {
 	sub->rejected_revision = revision;
-	IGNORE_RESULT(snprintf(sub->rejection, sizeof(sub->rejection), "%s", diag->text));
+	(void)snprintf(sub->rejection, sizeof(sub->rejection), "%s", diag->text);
 	sub->acked_ns = 0; /* Report the rejection at the next poll. */
 	log_warn("rejected an update, keeping the last good state: revision=%llu error=%s",
 	    (unsigned long long)revision, diag->text);

@@ -78,7 +78,7 @@ typedef void agent_command_fn(void *arg, enum err e, const char *text, struct va
 /* Sends an admin command, which is repeated until a controller responds and is applied at
  * most once. Returns ERR_BUSY if SP_REQUESTS_MAX are pending, or ERR_LIMIT if it is too
  * large; `fn` is then not called. */
-MUST_CHECK enum err agent_sync_command(struct agent_sync *sync, const char *cmd, struct value args,
+[[nodiscard]] enum err agent_sync_command(struct agent_sync *sync, const char *cmd, struct value args,
     struct str body, agent_command_fn *fn, void *arg, struct diag *diag);
 
 /* Drops the pending commands without their callbacks. Their sender must call this before
@@ -97,7 +97,7 @@ struct enrollment_plan {
 };
 
 /* Runs the part of agent_enroll() that neither connects nor writes. */
-MUST_CHECK enum err agent_plan_enrollment(struct arena *arena, struct agent_config *config,
+[[nodiscard]] enum err agent_plan_enrollment(struct arena *arena, struct agent_config *config,
     struct enrollment_plan *plan, struct diag *diag);
 
 /* Returns the agent's NODE_STATUS (api/node_status.h), allocated in `arena`. */
@@ -108,5 +108,5 @@ struct value agent_sync_node_status(const struct agent_sync *sync, struct arena 
  * request. With one, it tries once, and a failure is only logged.
  * With join-url, it enrolls at every start, and sets `config->id`.
  * May point `config->pki` to the default directory, allocated in `arena`. */
-MUST_CHECK enum err agent_enroll(struct arena *arena, struct agent_config *config,
+[[nodiscard]] enum err agent_enroll(struct arena *arena, struct agent_config *config,
     struct diag *diag);

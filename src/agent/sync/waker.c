@@ -90,7 +90,7 @@ waker_refresh(struct agent_sync *sync)
 		sleeper = map_get(&waker->sleepers, metric_key);
 		if (sleeper == NULL) {
 			sleeper = arena_zalloc(waker->arena, sizeof(*sleeper));
-			IGNORE_RESULT(map_put(&waker->sleepers, metric_key, sleeper));
+			(void)map_put(&waker->sleepers, metric_key, sleeper);
 		}
 		avec_push(waker->arena, &sleeper->keys, key);
 	}

@@ -325,7 +325,7 @@ call_settings_parse(struct value v, struct call_settings *ret, struct diag *diag
 void
 call_settings_read(struct value normalized, struct call_settings *settings)
 {
-	IGNORE_RESULT(set_fields(settings, "", normalized, CALL_NORMALIZED, NULL));
+	(void)set_fields(settings, "", normalized, CALL_NORMALIZED, NULL);
 	add_default_budget(settings);
 }
 
@@ -432,7 +432,7 @@ call_settings_merge(struct arena *arena, struct value spec, struct value from_po
 		return VALUE_UNDEF;
 	if (set_fields(&s, "", value_object_from(pairs, n), CALL_WRITTEN, diag) != OK)
 		diag = NULL;
-	IGNORE_RESULT(set_fields(&s, "", from_policy, CALL_WRITTEN, diag));
+	(void)set_fields(&s, "", from_policy, CALL_WRITTEN, diag);
 	add_default_budget(&s);
 	return call_settings_value(arena, &s, CALL_NORMALIZED);
 }

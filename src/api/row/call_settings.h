@@ -72,7 +72,7 @@ enum call_form { CALL_WRITTEN, CALL_NORMALIZED };
 
 /* Parses written settings; undefined turns everything off.
  * Returns ERR_INVAL with the name of the field and a hint. `diag` may be NULL. */
-MUST_CHECK enum err call_settings_parse(struct value v, struct call_settings *ret,
+[[nodiscard]] enum err call_settings_parse(struct value v, struct call_settings *ret,
     struct diag *diag);
 
 /* Applies normalized settings on top of `settings`, which then borrows from them. Skips
@@ -84,7 +84,7 @@ const struct call_field *call_field_find(const char *path);
 
 /* Validates one written field of `group`, or of the top level if that is "". If `v` is
  * undefined, validates only the name. Sets *ret_field unless `ret_field` is NULL. */
-MUST_CHECK enum err call_settings_check_field(const char *group, struct value name, struct value v,
+[[nodiscard]] enum err call_settings_check_field(const char *group, struct value name, struct value v,
     const struct call_field **ret_field, struct diag *diag);
 
 /* Returns the settings with all defaults in `arena`, or undefined if everything is off. */

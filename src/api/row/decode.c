@@ -32,7 +32,7 @@ enum_read(const struct row_field *f, struct value v, void *at)
 	int index = 0;
 
 	if (v.tag == VALUE_STRING)
-		IGNORE_RESULT(row_enum_parse((enum row_enum_id)f->enum_id, value_str(v), &index));
+		(void)row_enum_parse((enum row_enum_id)f->enum_id, value_str(v), &index);
 	*(int *)at = index;
 }
 

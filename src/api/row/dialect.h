@@ -169,4 +169,4 @@ bool dialect_shows_streams(const struct dialect *dialect, struct value labels);
 const struct value_pair *dialect_find_label(struct value labels, const char *name);
 
 /* Checks the conditions of one class in a `dialect`. Returns ERR_INVAL. */
-MUST_CHECK enum err dialect_check_conditions(struct value conditions, struct diag *diag);
+[[nodiscard]] enum err dialect_check_conditions(struct value conditions, struct diag *diag);

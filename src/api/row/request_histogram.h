@@ -24,7 +24,7 @@ struct request_histogram {
 /* Parses NAME{MATCHERS}[RANGE], whose last two parts are optional, or {"NAME",MATCHERS}[RANGE],
  * which is how Prometheus 3 writes a name with dots. Returns ERR_INVAL. The matchers are left for
  * Prometheus to check. */
-MUST_CHECK enum err request_histogram_parse(struct str selector, struct request_histogram *ret,
+[[nodiscard]] enum err request_histogram_parse(struct str selector, struct request_histogram *ret,
     struct diag *diag);
 
 /* Returns the PromQL for the series NAME + `suffix`, without the range, in `arena`. `more` has

@@ -57,13 +57,13 @@ const struct spec_field *spec_field_find(const struct spec_field *map, struct st
 
 /* Validates a spec, except for the contents of `settings`. Returns ERR_INVAL with the path of
  * the field, and suggests the nearest name for an unknown one. */
-MUST_CHECK enum err spec_check(enum row_object kind, struct value spec, struct diag *diag);
+[[nodiscard]] enum err spec_check(enum row_object kind, struct value spec, struct diag *diag);
 
 /* Validates a `dialect`. Returns ERR_INVAL. */
-MUST_CHECK enum err spec_check_dialect(struct value dialect, struct diag *diag);
+[[nodiscard]] enum err spec_check_dialect(struct value dialect, struct diag *diag);
 
 /* Validates one entry of `metrics`. Returns ERR_INVAL with a message that starts with `at`. */
-MUST_CHECK enum err spec_check_metric(struct value entry, const char *at, struct diag *diag);
+[[nodiscard]] enum err spec_check_metric(struct value entry, const char *at, struct diag *diag);
 
 /* Returns the fraction that a SPEC_SHARE states, or 0 if it is malformed. */
 double spec_share(struct value v);

@@ -177,7 +177,7 @@ plugin_parse_cpu_counters(struct arena *arena, struct value result, struct plugi
 	for (; n < list.len && read_reading(list.items[n], &readings[n]) &&
 	     !map_has(&ids, readings[n].id);
 	     n++)
-		IGNORE_RESULT(map_put(&ids, readings[n].id, &readings[n]));
+		(void)map_put(&ids, readings[n].id, &readings[n]);
 	map_fini(&ids);
 	if (n < list.len)
 		return err_set(diag, ERR_INVAL,

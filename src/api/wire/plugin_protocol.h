@@ -55,12 +55,12 @@ struct plugin_message {
 
 /* Parses a line into `arena`. Returns ERR_INVAL if it is not an object, or a response whose `id`
  * is not an integer. */
-MUST_CHECK enum err plugin_parse_message(struct arena *arena, struct str line,
+[[nodiscard]] enum err plugin_parse_message(struct arena *arena, struct str line,
     struct plugin_message *ret, struct diag *diag);
 
 /* Parses the response to hello, from which the result borrows. Returns ERR_VERSION for another
  * version of the protocol, and ERR_INVAL if it is malformed. */
-MUST_CHECK enum err plugin_parse_hello(struct value body, struct plugin_hello *ret,
+[[nodiscard]] enum err plugin_parse_hello(struct value body, struct plugin_hello *ret,
     struct diag *diag);
 
 /* Returns true if the plugin has named `method`. */
@@ -74,7 +74,7 @@ struct plugin_response plugin_result(struct arena *arena, const struct plugin_re
 
 /* Parses a result of `cpu_counters` into `arena`, and borrows the IDs from `result`. Returns
  * ERR_INVAL if any part of it is malformed, or if it has too many replicas. */
-MUST_CHECK enum err plugin_parse_cpu_counters(struct arena *arena, struct value result,
+[[nodiscard]] enum err plugin_parse_cpu_counters(struct arena *arena, struct value result,
     struct plugin_cpu_counters *ret, struct diag *diag);
 
 /* Returns a copy of a text member of a result, as bounded and valid UTF-8. A member that is

@@ -15,7 +15,6 @@
  * functions keep no state and are thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "regent/version.h"
@@ -78,7 +77,7 @@ enum wire_channel wire_type_channel(enum wire_type type);
 /* Appends the encoded message to `out`. Returns ERR_INVAL if the fields violate
  * the schema and ERR_LIMIT if the message exceeds the channel's size limit. On
  * error `out` is unchanged. */
-MUST_CHECK enum err wire_encode(const struct wire_message *message, struct buf *out,
+[[nodiscard]] enum err wire_encode(const struct wire_message *message, struct buf *out,
     struct diag *diag);
 /* A field name and value. Arrays of these end with { NULL }. */
 struct wire_field {
@@ -91,14 +90,14 @@ struct wire_field {
 
 /* Encodes a message like wire_encode(), from an array of fields. Undefined
  * values are omitted. */
-MUST_CHECK enum err wire_encode_fields(enum wire_type type, const struct wire_field fields[],
+[[nodiscard]] enum err wire_encode_fields(enum wire_type type, const struct wire_field fields[],
     struct str body, struct buf *out, struct diag *diag);
 
 /* Decodes one message that spans all of `bytes`. The fields are allocated in
  * `arena`, and the body borrows from `bytes`. Returns ERR_VERSION for an
  * unknown format or type, ERR_LIMIT if the message is too large, and ERR_INVAL
  * if it is malformed or belongs to another channel. */
-MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
+[[nodiscard]] enum err wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
     struct wire_message *ret, struct diag *diag);
 
 /* Timing of actuation leases (LEASE, LEASED). A holder starts no hook later
@@ -155,21 +154,21 @@ struct wire_spec {
 /* Checks that `object` has all required fields, no unknown fields and the right
  * types. Returns ERR_INVAL with a message that starts with `context` (such as
  * "message hello") and names the field, and for an unknown one the nearest known. */
-MUST_CHECK enum err wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
+[[nodiscard]] enum err wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
     const char *context, struct diag *diag);
 /* Checks like wire_check(), but allows unknown fields. `context` may be NULL. */
-MUST_CHECK enum err wire_check_types(struct value object, const struct wire_spec specs[],
+[[nodiscard]] enum err wire_check_types(struct value object, const struct wire_spec specs[],
     size_t n_specs, const char *context, struct diag *diag);
 
 /* Field accessors */
 
 /* Reads a required string field. Returns ERR_INVAL, naming the field,
  * if it is absent, null or of another type. */
-MUST_CHECK enum err wire_get_str(struct value object, const char *name, struct str *ret,
+[[nodiscard]] enum err wire_get_str(struct value object, const char *name, struct str *ret,
     struct diag *diag);
 
 /* Reads a required unsigned integer field. Fails like wire_get_str(). */
-MUST_CHECK enum err wire_get_u64(struct value object, const char *name, uint64_t *ret,
+[[nodiscard]] enum err wire_get_u64(struct value object, const char *name, uint64_t *ret,
     struct diag *diag);
 
 /* Returns a field of any type, or VALUE_UNDEF if it is absent. */
@@ -388,5 +387,5 @@ void wire_backup_begin(const struct wire_backup *header, struct buf *out);
 /* Verifies and parses a complete backup file. The results borrow from `file`
  * and `arena`. Returns ERR_INVAL if the file is corrupt or not a backup, and
  * ERR_VERSION if its format is too new. */
-MUST_CHECK enum err wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
+[[nodiscard]] enum err wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
     struct str *ret_rows, struct diag *diag);

@@ -164,14 +164,14 @@ print_leftovers(const struct apply_ctx *a)
 	for (size_t i = 0; i < a->changes.leftovers.n; i++) {
 		const struct object_change *object = &a->changes.leftovers.items[i];
 
-		IGNORE_RESULT(client_error(EXIT_OK,
+		(void)client_error(EXIT_OK,
 		    "note: %s " STR_FMT " was applied with --name %s, but is not in these files",
-		    row_enum_name(ROW_ENUM_object, (int)object->kind), STR_ARG(object->key), name));
+		    row_enum_name(ROW_ENUM_object, (int)object->kind), STR_ARG(object->key), name);
 	}
-	IGNORE_RESULT(client_error(EXIT_OK, "note: if no other file has %s, delete %s with%s%s",
+	(void)client_error(EXIT_OK, "note: if no other file has %s, delete %s with%s%s",
 	    a->changes.leftovers.n == 1 ? "this object" : "any of these objects",
 	    a->changes.leftovers.n == 1 ? "it" : "them all", command == NULL ? " " : ": ",
-	    command == NULL ? "--prune" : command));
+	    command == NULL ? "--prune" : command);
 }
 
 /* -- Applying changes ----------------------------------------------------- */
@@ -268,8 +268,8 @@ check_admission(struct apply_ctx *a)
 		if (code == EXIT_OK && response.code == ERR_HELD)
 			verdict = client_print_rejection(&response);
 		else if (code == EXIT_OK && response.code != OK)
-			IGNORE_RESULT(client_error(EXIT_OK, "note: admission was not checked: %s",
-			    response.text));
+			(void)client_error(EXIT_OK, "note: admission was not checked: %s",
+			    response.text);
 	}
 	client_close(a->client);
 	return code != EXIT_OK ? code : verdict;

@@ -112,7 +112,7 @@ annotate_entries(const struct call *call, struct value rows)
 			map_fini(&specs);
 			specs = (struct map){ 0 };
 		} else if (str_starts_with(row.command, STR("delete_"))) {
-			IGNORE_RESULT(map_delete(&specs, row.key));
+			(void)map_delete(&specs, row.key);
 		} else if (str_starts_with(row.command, STR("put_"))) {
 			put_read(row.args, put);
 			before = map_put(&specs, row.key, put);

@@ -139,7 +139,7 @@ output_close(struct output *output)
 {
 	sha256_free(output->sha);
 	if (output->temp_path != NULL)
-		IGNORE_RESULT(unlink(output->temp_path));
+		(void)unlink(output->temp_path);
 	if (output->file != NULL && output->fd >= 0)
 		close(output->fd);
 }

@@ -151,7 +151,7 @@ run_and_report_active(const struct call *call, enum exit_code (*run)(const struc
 
 /* Packs and verifies the bundle. The archive in `out` holds exactly the bytes
  * that were verified. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 pack_bundle(const struct call *call, const char *path, struct buf *out, struct diag *diag)
 {
 	const struct resource_options *options = call->options;

@@ -75,8 +75,8 @@ capacity_notice_print(const struct client_options *options, struct arena *arena,
 	client_capture_errors(NULL);
 	buf_fini(&errors);
 	if (notice != NULL)
-		IGNORE_RESULT(client_error(EXIT_OK, "note: %s. " CAPACITY_REMEDY, notice));
+		(void)client_error(EXIT_OK, "note: %s. " CAPACITY_REMEDY, notice);
 	if (trust != NULL)
-		IGNORE_RESULT(client_error(EXIT_OK, "note: %s. " TRUST_REMEDY, trust));
+		(void)client_error(EXIT_OK, "note: %s. " TRUST_REMEDY, trust);
 	return true;
 }

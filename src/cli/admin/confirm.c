@@ -82,7 +82,7 @@ compile_exceeds_limit(const struct bundle *bundle)
 	pid_t pid = fork();
 
 	if (pid == 0) {
-		IGNORE_RESULT(setitimer(ITIMER_PROF, &limit, NULL));
+		(void)setitimer(ITIMER_PROF, &limit, NULL);
 		_exit(rego_compile(bundle->sources, bundle->n_sources, &opts, &policy,
 			  &(struct rego_errors){ .arena = arena_new() }) != OK);
 	}

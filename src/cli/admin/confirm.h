@@ -55,7 +55,7 @@ bool confirm_prompt(const char *question);
 
 /* Prints the warnings of the static check for the bundle in `archive`; the controller reports its
  * errors. Returns EXIT_REFUSED if there are warnings and --strict is set or the user declines. */
-MUST_CHECK enum exit_code confirm_check_warnings(const struct confirm_options *confirm,
+[[nodiscard]] enum exit_code confirm_check_warnings(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, struct scope scope,
     struct str archive);
 
@@ -63,6 +63,6 @@ MUST_CHECK enum exit_code confirm_check_warnings(const struct confirm_options *c
  * standard error. Returns EXIT_REFUSED, with nothing changed, if there are
  * warnings and --strict is set or the user declines, or if a --dry-run does not pass
  * and has no approval. With --wait, returns the result of rollout_wait(). */
-MUST_CHECK enum exit_code confirm_and_call(const struct confirm_options *confirm,
+[[nodiscard]] enum exit_code confirm_and_call(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd, struct value args,
     struct str body);

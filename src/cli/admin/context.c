@@ -152,9 +152,9 @@ run_use(const struct call *call)
 	edit->contexts.current = found->name;
 	code = edit_commit(edit);
 	if (code == EXIT_OK && contexts_env_override() != NULL)
-		IGNORE_RESULT(client_error(EXIT_OK,
+		(void)client_error(EXIT_OK,
 		    "warning: %s is set and takes precedence over the current context",
-		    contexts_env_override()));
+		    contexts_env_override());
 	return code;
 }
 

@@ -62,10 +62,10 @@ read_newest(const struct call *call, const char *cmd, struct value *ret)
 		return code;
 	*ret = rows.all;
 	if (rows.all.len == 0 && shows_only_changes(options))
-		IGNORE_RESULT(client_error(EXIT_OK,
+		(void)client_error(EXIT_OK,
 		    "no recent changes%s%s; --all also lists the decisions that kept a size",
 		    options->target == NULL ? "" : " of ",
-		    options->target == NULL ? "" : options->target));
+		    options->target == NULL ? "" : options->target);
 	if (rows.more && options->limit == 0)
 		show_truncated(&options->client, DEFAULT_LIMIT);
 	return EXIT_OK;

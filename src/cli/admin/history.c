@@ -242,9 +242,9 @@ run_history(const struct call *call)
 		return code;
 	}
 	if (rows.more)
-		IGNORE_RESULT(client_error(EXIT_OK,
+		(void)client_error(EXIT_OK,
 		    "showing only the first %u decisions; use a shorter --since to see the newest",
-		    rows.all.len));
+		    rows.all.len);
 	write_rows(call, rows.all, circuit, &out);
 	command_print(&out);
 	buf_fini(&out);

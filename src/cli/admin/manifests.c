@@ -57,7 +57,7 @@ static void PRINTF_LIKE(4, 5)
 	va_end(ap);
 	if (objects->n_errors < OBJECTS_ERRORS_MAX)
 		row = yaml_row(ctx->text, path, n);
-	IGNORE_RESULT(err_at(&diag, ERR_INVAL, ctx->file, row, row != 0, "%s", buf_cstr(&message)));
+	(void)err_at(&diag, ERR_INVAL, ctx->file, row, row != 0, "%s", buf_cstr(&message));
 	manifests_add_error(objects, &diag);
 	buf_fini(&message);
 }
@@ -248,8 +248,8 @@ visit_file(void *objects, const char *name, struct str text)
 		manifests_add_file(objects, name, text);
 		return;
 	}
-	IGNORE_RESULT(err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes", name,
-	    OBJECTS_FILE_MAX));
+	(void)err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes", name,
+	    OBJECTS_FILE_MAX);
 	manifests_add_error(objects, &diag);
 }
 

@@ -304,7 +304,7 @@ void
 resource_warn_no_leader(const struct client_options *options, uint64_t leader)
 {
 	if (!options->json && leader == 0)
-		IGNORE_RESULT(client_error(EXIT_OK,
+		(void)client_error(EXIT_OK,
 		    "the cluster has no leader: decisions and writes are suspended until a "
-		    "majority of the members is connected"));
+		    "majority of the members is connected");
 }

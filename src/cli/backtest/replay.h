@@ -70,8 +70,8 @@ struct replay_figure {
  * condition consists of comparisons joined by `and` and `or`. A name is a
  * figure's candidate value, and `baseline` is the baseline value of the comparison's
  * first figure. Returns ERR_INVAL if the condition is invalid. */
-MUST_CHECK enum err fail_if_evaluate(const char *condition, const struct replay_figure figures[],
+[[nodiscard]] enum err fail_if_evaluate(const char *condition, const struct replay_figure figures[],
     size_t n, bool *ret, struct diag *diag);
 /* Evaluates a --fail-if condition over the totals of a report; see fail_if_evaluate. */
-MUST_CHECK enum err fail_if_evaluate_report(const char *condition,
+[[nodiscard]] enum err fail_if_evaluate_report(const char *condition,
     const struct replay_report *report, bool *ret, struct diag *diag);

@@ -80,8 +80,8 @@ count_outcome(struct replay *replay, struct value row)
 	replay->n++;
 	if (outcome.error.len != 0) {
 		replay->unknown++;
-		IGNORE_RESULT(snprintf(replay->last_error, sizeof(replay->last_error), STR_FMT,
-		    STR_ARG(outcome.error)));
+		(void)snprintf(replay->last_error, sizeof(replay->last_error), STR_FMT,
+		    STR_ARG(outcome.error));
 	}
 	if (outcome.difference.len == 0)
 		return;

@@ -219,7 +219,7 @@ send_hello(struct client *client)
 		return client_fail(client, EXIT_USAGE, "%s", diag.text);
 	/* A controller that rejects the client sends the reason before it
 	 * closes the connection, so read the response even if sending fails. */
-	IGNORE_RESULT(client_send(client, buf_str(&bytes)));
+	(void)client_send(client, buf_str(&bytes));
 	buf_clear(&client->pending_error);
 	buf_fini(&bytes);
 	return EXIT_OK;
@@ -270,7 +270,7 @@ open_local(struct client *client, const char *path, int64_t startup_ns)
 
 	while ((e = admin_conn_open_local(path, &client->link, &diag)) != OK && e != ERR_DENIED &&
 	    clock_mono_ns() < deadline)
-		IGNORE_RESULT(poll(NULL, 0, RETRY_MS));
+		(void)poll(NULL, 0, RETRY_MS);
 	if (e == OK) {
 		code = client_handshake(client, clock_mono_ns() + client->timeout_ns);
 		return code == EXIT_OK ? code :
@@ -345,7 +345,7 @@ wait_for_any(const struct admin_conn conns[], size_t n, int64_t deadline)
 
 	for (i = 0; i < n; i++)
 		fds[i] = (struct pollfd){ .fd = conns[i].fd, .events = POLLIN };
-	IGNORE_RESULT(poll(fds, n, (int)MIN(left_ms, (int64_t)INT32_MAX)));
+	(void)poll(fds, n, (int)MIN(left_ms, (int64_t)INT32_MAX));
 	for (i = 0; i < n && fds[i].revents == 0; i++)
 		;
 	return i;
@@ -450,7 +450,7 @@ await_leader(struct client *client, const struct context *endpoint)
 	bool timed_out = false;
 
 	while (code != EXIT_OK && client->n_leaderless > 1 && clock_mono_ns() < end) {
-		IGNORE_RESULT(poll(NULL, 0, ELECTION_POLL_MS));
+		(void)poll(NULL, 0, ELECTION_POLL_MS);
 		code = try_servers(client, endpoint, end, &errors, &timed_out);
 	}
 	buf_fini(&errors);
@@ -688,7 +688,7 @@ client_receive_response(struct client *client, bool wait, struct client_response
 	ret->more = fields.more;
 	ret->next = fields.next;
 	if (ret->code == OK && ret->text[0] != '\0' && !has_age && !client->printed_staleness)
-		IGNORE_RESULT(client_error(EXIT_OK, "note: %s", ret->text));
+		(void)client_error(EXIT_OK, "note: %s", ret->text);
 	client->printed_staleness |= value_defined(fields.stale_ms);
 	return EXIT_OK;
 }

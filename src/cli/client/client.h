@@ -100,15 +100,15 @@ enum exit_code client_error(enum exit_code code, const char *fmt, ...) PRINTF_LI
 enum exit_code client_error_diag(enum exit_code code, const struct diag *diag);
 /* Reads a file, or standard input for "-", into `arena`. Returns EXIT_REFUSED
  * if it is unreadable or larger than `max` bytes. */
-MUST_CHECK enum exit_code client_read_file(struct arena *arena, const char *file, size_t max,
+[[nodiscard]] enum exit_code client_read_file(struct arena *arena, const char *file, size_t max,
     struct str *ret);
 /* Points `options` at the installation in kubectl's current context, and names it on
  * standard error, if no endpoint is configured and no controller runs locally. It is
  * for read-only commands, because the user has not chosen that cluster. */
-MUST_CHECK enum exit_code client_discover(struct client_options *options, struct arena *arena);
+[[nodiscard]] enum exit_code client_discover(struct client_options *options, struct arena *arena);
 /* Connects to a controller and performs the handshake. The caller frees `*ret`
  * with client_close. */
-MUST_CHECK enum exit_code client_open(const struct client_options *options, struct arena *arena,
+[[nodiscard]] enum exit_code client_open(const struct client_options *options, struct arena *arena,
     struct client **ret);
 void client_close(struct client *client); /* accepts NULL */
 /* Returns the controller's side of the handshake. */
@@ -117,15 +117,15 @@ const struct wire_welcome *client_welcome(const struct client *client);
 const struct pki *client_certificate(const struct client *client);
 /* Sends a request. Each request has a random client ID, which lets the state
  * machine deduplicate a retried write. */
-MUST_CHECK enum exit_code client_send_request(struct client *client, const char *cmd,
+[[nodiscard]] enum exit_code client_send_request(struct client *client, const char *cmd,
     struct value args, struct str body);
 /* Waits for a response. An error response is printed and mapped to an exit
  * code. If `wait` is true, there is no timeout. */
-MUST_CHECK enum exit_code client_wait_response(struct client *client, bool wait,
+[[nodiscard]] enum exit_code client_wait_response(struct client *client, bool wait,
     struct client_response *ret);
 /* Waits for a response, like client_wait_response, but leaves an error response in
  * `ret` for the caller to handle. Fails only on transport errors. */
-MUST_CHECK enum exit_code client_receive_response(struct client *client, bool wait,
+[[nodiscard]] enum exit_code client_receive_response(struct client *client, bool wait,
     struct client_response *ret);
 /* Prints an error response and returns its exit code. */
 enum exit_code client_print_rejection(const struct client_response *response);
@@ -139,11 +139,11 @@ void client_set_arena(struct client *client, struct arena *arena);
 
 /* Connects, sends one request, stores its response in `*ret` and disconnects. A rejection is a
  * response too, and is not printed. */
-MUST_CHECK enum exit_code client_exchange(const struct client_options *options, struct arena *arena,
+[[nodiscard]] enum exit_code client_exchange(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, struct str body, struct client_response *ret);
 
 /* Connects, sends one request, stores its result in `*ret_result` and disconnects. */
-MUST_CHECK enum exit_code client_call(const struct client_options *options, struct arena *arena,
+[[nodiscard]] enum exit_code client_call(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, struct str body, struct value *ret_result);
 
 /* Result of a paginated list request. */
@@ -153,7 +153,7 @@ struct client_rows {
 	bool more; /* the limit cut the list short */
 };
 /* Fetches pages until the list ends or `limit` rows have been read (0 means all). */
-MUST_CHECK enum exit_code client_list(const struct client_options *options, struct arena *arena,
+[[nodiscard]] enum exit_code client_list(const struct client_options *options, struct arena *arena,
     const char *cmd, struct value args, uint64_t limit, struct client_rows *ret);
 
 /* -- Output (output.c) ---------------------------------------------------- */

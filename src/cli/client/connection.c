@@ -30,7 +30,7 @@ admin_conn_close(struct admin_conn *conn)
 {
 	pki_session_free(conn->session);
 	if (conn->child != 0 && kill(conn->child, SIGKILL) == 0)
-		IGNORE_RESULT(admin_conn_wait(conn));
+		(void)admin_conn_wait(conn);
 	if (conn->fd >= 0)
 		close(conn->fd);
 	*conn = (struct admin_conn){ .fd = -1 };
@@ -260,9 +260,9 @@ tcp_connect(const struct sockaddr_storage *at, int64_t deadline, int *ret, struc
 		return e;
 	}
 	/* Keepalive lets a streaming command detect that the remote host is gone. */
-	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)));
-	IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle)));
-	IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one)));
+	(void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
 	*ret = fd;
 	return OK;
 }

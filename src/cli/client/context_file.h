@@ -57,15 +57,15 @@ struct contexts {
 const char *contexts_file(struct arena *arena);
 /* Parses a context file; an empty one has no contexts. Returns ERR_INVAL with
  * the name of the invalid field, or a YAML syntax error. */
-MUST_CHECK enum err contexts_parse(struct arena *arena, struct str text, const char *file,
+[[nodiscard]] enum err contexts_parse(struct arena *arena, struct str text, const char *file,
     struct contexts *ret, struct diag *diag);
 /* Reads and parses the file. A missing file has no contexts. */
-MUST_CHECK enum err contexts_read(struct arena *arena, const char *file, struct contexts *ret,
+[[nodiscard]] enum err contexts_read(struct arena *arena, const char *file, struct contexts *ret,
     struct diag *diag);
 /* Appends the contexts in the file's YAML format. */
 void contexts_format(const struct contexts *contexts, struct buf *out);
 /* Returns ERR_INVAL if `name` is not a valid context name. */
-MUST_CHECK enum err contexts_check_name(struct str name, struct diag *diag);
+[[nodiscard]] enum err contexts_check_name(struct str name, struct diag *diag);
 /* Returns the context called `name`, or NULL. */
 struct context *contexts_find(struct contexts *contexts, const char *name);
 /* Returns true if `context` lists `region`. */
@@ -74,10 +74,10 @@ bool context_lists(const struct context *context, struct str region);
 size_t contexts_count_routed(const struct contexts *contexts);
 /* Finds the context that lists `region`. Returns ERR_NOTFOUND if none does, and ERR_INVAL
  * if several do. */
-MUST_CHECK enum err contexts_route(const struct contexts *contexts, struct str region,
+[[nodiscard]] enum err contexts_route(const struct contexts *contexts, struct str region,
     const struct context **ret, struct diag *diag);
 /* Returns ERR_INVAL if `context` lists regions, but not `region`. */
-MUST_CHECK enum err context_check_region(const struct context *context, struct str region,
+[[nodiscard]] enum err context_check_region(const struct context *context, struct str region,
     struct diag *diag);
 /* Returns the name of an environment variable that takes precedence over the
  * current context, or NULL if none is set. */
@@ -92,5 +92,5 @@ const char *context_tls_server(const struct context *context);
  * the environment, the context that lists `flags->region`, the current context and the
  * default socket. Returns ERR_NOTFOUND for an unknown context or region, and ERR_INVAL for
  * unusable settings or an ambiguous cluster. */
-MUST_CHECK enum err contexts_resolve(struct arena *arena, const struct context *flags,
+[[nodiscard]] enum err contexts_resolve(struct arena *arena, const struct context *flags,
     struct context *ret, struct diag *diag);

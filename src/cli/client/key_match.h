@@ -11,7 +11,7 @@ const char *key_list_request(const struct command *command);
 /* Expands an abbreviated key. Sets `*ret` to the only key from the request
  * `list` that ends with `text`, or to `text` if there is no unique match. Fails
  * only if the request fails. */
-MUST_CHECK enum exit_code key_expand(const struct client_options *options, struct arena *arena,
+[[nodiscard]] enum exit_code key_expand(const struct client_options *options, struct arena *arena,
     const char *text, const char *list, const char **ret);
 /* Prints keys from the request `list` that resemble `text` to standard error. */
 void key_print_suggestions(const struct client_options *options, struct arena *arena,

@@ -24,16 +24,16 @@ struct kubectl_pods {
 
 /* Lists the pods of kubernetes://NAMESPACE[?context=NAME], in `arena`. Returns ERR_INVAL for a
  * malformed address, ERR_NOTFOUND without a running pod, ERR_TIMEOUT or ERR_CLOSED. */
-MUST_CHECK enum err kubectl_list_pods(struct arena *arena, const char *server, int64_t deadline,
+[[nodiscard]] enum err kubectl_list_pods(struct arena *arena, const char *server, int64_t deadline,
     struct kubectl_pods *ret, struct diag *diag);
 
 /* Starts `regent dial-stdio` in the pod with index `i`, and connects to its input and output
  * without waiting for it. Returns ERR_CLOSED if kubectl cannot be started. */
-MUST_CHECK enum err kubectl_connect(const struct kubectl_pods *pods, size_t i,
+[[nodiscard]] enum err kubectl_connect(const struct kubectl_pods *pods, size_t i,
     struct admin_conn *ret, struct diag *diag);
 
 /* Finds the address of the only installation in kubectl's current context, in `arena`.
  * Sets `*ret` to NULL if there is no kubectl or no such context. Otherwise it fails
  * like kubectl_list_pods(), or with ERR_INVAL if there are several installations. */
-MUST_CHECK enum err kubectl_discover(struct arena *arena, int64_t deadline, const char **ret,
+[[nodiscard]] enum err kubectl_discover(struct arena *arena, int64_t deadline, const char **ret,
     struct diag *diag);

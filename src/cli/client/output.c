@@ -226,6 +226,6 @@ void
 show_truncated(const struct client_options *options, int n_rows)
 {
 	if (!options->json)
-		IGNORE_RESULT(client_error(EXIT_OK,
-		    "showing the newest %d entries; use --limit to see more", n_rows));
+		(void)client_error(EXIT_OK,
+		    "showing the newest %d entries; use --limit to see more", n_rows);
 }

@@ -20,11 +20,11 @@ struct scope scope_from_options(const char *region, const char *space);
 
 /* Prints an error and returns EXIT_USAGE unless --namespace is absent, or names one namespace of
  * one region. */
-MUST_CHECK enum exit_code scope_options_check(const struct command *command, const char *region,
+[[nodiscard]] enum exit_code scope_options_check(const struct command *command, const char *region,
     const char *space);
 
 /* Does the same for a command that requires --region. */
-MUST_CHECK enum exit_code scope_options_require(const struct command *command, const char *region,
+[[nodiscard]] enum exit_code scope_options_require(const struct command *command, const char *region,
     const char *space);
 
 /* Returns the arguments `region` and `namespace` of a request, in `arena`. */

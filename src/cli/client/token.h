@@ -7,5 +7,5 @@
 /* Reads the token for a remote endpoint into `arena`, from its file or command,
  * or else from REGENT_TOKEN. Stores "" if the client certificate is to be used.
  * Errors never quote the token or the command. */
-MUST_CHECK enum err client_token_read(struct arena *arena, const struct context *endpoint,
+[[nodiscard]] enum err client_token_read(struct arena *arena, const struct context *endpoint,
     struct str *ret, struct diag *diag);

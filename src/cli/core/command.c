@@ -71,7 +71,7 @@ command_print_error(struct buf *text)
 	struct diag diag = { 0 };
 
 	escape_in_place(text);
-	IGNORE_RESULT(file_write_all(STDERR_FILENO, text->data, text->len, &diag));
+	(void)file_write_all(STDERR_FILENO, text->data, text->len, &diag);
 	buf_clear(text);
 }
 

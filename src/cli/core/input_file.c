@@ -104,10 +104,10 @@ visit_path(struct arena *arena, const char *path, const struct manifest_visitor 
 		bool is_dir = entry->fts_info == FTS_D || entry->fts_info == FTS_DP;
 
 		if (entry->fts_level > 0 && is_skipped(arena, entry)) {
-			IGNORE_RESULT(fts_set(fts, entry, FTS_SKIP));
+			(void)fts_set(fts, entry, FTS_SKIP);
 		} else if (entry->fts_errno != 0) {
 			errno = entry->fts_errno;
-			IGNORE_RESULT(err_errno(&diag, entry->fts_path));
+			(void)err_errno(&diag, entry->fts_path);
 			visitor->error(visitor->ctx, &diag);
 			n++;
 		} else if (!is_dir &&
@@ -117,11 +117,11 @@ visit_path(struct arena *arena, const char *path, const struct manifest_visitor 
 		}
 	}
 	if (fts != NULL)
-		IGNORE_RESULT(fts_close(fts));
+		(void)fts_close(fts);
 	if (n > 0)
 		return;
-	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or .json files found",
-	    path));
+	(void)err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or .json files found",
+	    path);
 	visitor->error(visitor->ctx, &diag);
 }
 

@@ -6,7 +6,7 @@
 /* Reads the file at `path`, or standard input for "-", into `arena`. Returns
  * ERR_IO if the file cannot be opened and ERR_LIMIT above LOAD_BYTES_MAX bytes.
  * The error texts match OPA's. */
-MUST_CHECK enum err input_file_read(struct arena *arena, const char *path, struct str *ret,
+[[nodiscard]] enum err input_file_read(struct arena *arena, const char *path, struct str *ret,
     struct diag *diag);
 
 struct manifest_visitor {

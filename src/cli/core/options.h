@@ -49,7 +49,7 @@ struct parsed_args {
  * struct, which must already hold its defaults. Strings are borrowed from
  * `words`. Returns ERR_INVAL for an unknown flag or an invalid value, and suggests a
  * similar one. */
-MUST_CHECK enum err options_parse(struct arena *arena, const struct option *table,
+[[nodiscard]] enum err options_parse(struct arena *arena, const struct option *table,
     const char *const *words, size_t n, void *values, struct parsed_args *ret, struct diag *diag);
 
 /* Returns the flag with the long name `name`, or NULL. `table` may be NULL. */

@@ -95,7 +95,7 @@ exit_error(const char *name, int status, const char *log, struct diag *diag)
 	struct buf text = { 0 };
 	const char *tail, *newline;
 
-	IGNORE_RESULT(file_read(log, LOG_BYTES_MAX, &text, NULL));
+	(void)file_read(log, LOG_BYTES_MAX, &text, NULL);
 	if (str_ends_with(buf_str(&text), STR("\n")))
 		text.len--;
 	tail = buf_cstr(&text);
@@ -140,7 +140,7 @@ void
 demo_daemon_kill(struct demo_daemon *daemon)
 {
 	MUST(daemon->pid > 0 && kill(daemon->pid, SIGKILL) == 0);
-	IGNORE_RESULT(waitpid(daemon->pid, NULL, 0));
+	(void)waitpid(daemon->pid, NULL, 0);
 	daemon->pid = 0;
 }
 

@@ -32,20 +32,20 @@ struct demo_daemons {
 
 /* Finds the programs, creates a cluster and starts all daemons, without waiting for them. The
  * first controller serves HTTP on `port` if that is free. */
-MUST_CHECK enum err demo_daemons_start(struct demo_daemons *daemons, unsigned port,
+[[nodiscard]] enum err demo_daemons_start(struct demo_daemons *daemons, unsigned port,
     struct diag *diag);
 /* Fails with the end of its log if a daemon has exited unexpectedly. */
-MUST_CHECK enum err demo_daemons_check(struct demo_daemons *daemons, struct diag *diag);
+[[nodiscard]] enum err demo_daemons_check(struct demo_daemons *daemons, struct diag *diag);
 /* Returns the admin socket of a running controller. */
 const char *demo_daemons_socket(const struct demo_daemons *daemons);
 /* Sends a read request to a running controller. The result is allocated in `arena`. */
-MUST_CHECK enum err demo_daemons_query(const struct demo_daemons *daemons, struct arena *arena,
+[[nodiscard]] enum err demo_daemons_query(const struct demo_daemons *daemons, struct arena *arena,
     const char *cmd, struct value args, struct value *ret, struct diag *diag);
 
 /* Starts a stopped daemon. */
-MUST_CHECK enum err demo_daemon_start(struct demo_daemon *daemon, struct diag *diag);
+[[nodiscard]] enum err demo_daemon_start(struct demo_daemon *daemon, struct diag *diag);
 /* Ends a running daemon with SIGKILL, and waits for it. */
 void demo_daemon_kill(struct demo_daemon *daemon);
 
 /* Runs a program's subcommand, argv[1]. Fails with the end of its output unless it succeeds. */
-MUST_CHECK enum err demo_run_program(const char *const argv[], struct diag *diag);
+[[nodiscard]] enum err demo_run_program(const char *const argv[], struct diag *diag);

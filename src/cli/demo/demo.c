@@ -204,7 +204,7 @@ wait_with_timeout(struct demo *demo, condition_fn *condition, int64_t timeout_ns
 			return err_set(diag, ERR_TIMEOUT, "timed out after %" PRId64 " s: %s%s%s",
 			    timeout_ns / NS_PER_S, cause.text,
 			    demo->stats.error.code == OK ? "" : "; ", demo->stats.error.text);
-		IGNORE_RESULT(poll(NULL, 0, POLL_MS));
+		(void)poll(NULL, 0, POLL_MS);
 	}
 }
 

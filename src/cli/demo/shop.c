@@ -223,11 +223,11 @@ apply_desired_replicas(struct shop *shop)
 	uint64_t n;
 
 	/* The file is missing until the hook has run. */
-	IGNORE_RESULT(file_read(SHOP_DESIRED_FILE, HOOK_INPUT_MAX, &text, NULL));
+	(void)file_read(SHOP_DESIRED_FILE, HOOK_INPUT_MAX, &text, NULL);
 	n = wire_u64_or(parse_object(shop, buf_str(&text)), "desired", shop->stats.replicas);
 	n = MIN(n, (uint64_t)SHOP_REPLICAS_MAX);
 	if (n != shop->stats.replicas)
-		IGNORE_RESULT(set_replicas(shop, (unsigned)n, &shop->stats.error));
+		(void)set_replicas(shop, (unsigned)n, &shop->stats.error);
 	buf_fini(&text);
 }
 
@@ -350,7 +350,7 @@ on_tick(uv_timer_t *timer)
 static void
 run_loop(void *loop)
 {
-	IGNORE_RESULT(uv_run(loop, UV_RUN_DEFAULT));
+	(void)uv_run(loop, UV_RUN_DEFAULT);
 }
 
 static enum err

@@ -31,7 +31,7 @@ struct shop_stats {
 /* Runs a hook and exits if `program`, which is argv[0], names one. */
 void shop_serve_hook(const char *program);
 /* Starts the services without load. They use the agent at `agent_port` on loopback. */
-MUST_CHECK enum err shop_new(unsigned agent_port, struct shop **ret, struct diag *diag);
+[[nodiscard]] enum err shop_new(unsigned agent_port, struct shop **ret, struct diag *diag);
 /* Stops the thread and frees the shop. Accepts NULL. */
 void shop_free(struct shop *shop);
 /* Sets the load, in requests per second. */

@@ -88,7 +88,7 @@ supervise(pid_t child, const sigset_t *signals, enum exit_code on_signal)
 		bool is_signaled = number > 0 && number != SIGCHLD;
 
 		if (is_signaled || poll(&output, 1, 0) > 0) {
-			IGNORE_RESULT(kill(child, SIGKILL));
+			(void)kill(child, SIGKILL);
 			return is_signaled ? on_signal : EXIT_FAILED;
 		}
 	}
@@ -107,7 +107,7 @@ reap_descendants(void)
 
 	while ((pid = waitpid(-1, NULL, WNOHANG)) >= 0 && clock_mono_ns() < deadline)
 		if (pid == 0)
-			IGNORE_RESULT(poll(NULL, 0, POLL_MS));
+			(void)poll(NULL, 0, POLL_MS);
 }
 
 enum exit_code
@@ -128,7 +128,7 @@ supervisor_run(const struct call *call, supervised_fn *fn, enum exit_code on_sig
 		return client_error(EXIT_FAILED,
 		    "cannot create a directory in %s: %s; set TMPDIR to a writable one", parent,
 		    strerror(errno));
-	IGNORE_RESULT(prctl(PR_SET_CHILD_SUBREAPER, 1));
+	(void)prctl(PR_SET_CHILD_SUBREAPER, 1);
 	child = fork_dependent();
 	if (child == 0)
 		exit((int)(chdir(dir) == 0 ?

@@ -17,5 +17,5 @@ enum exit_code supervisor_run(const struct call *call, supervised_fn *fn, enum e
 
 /* Starts the program at argv[0], with its output in the file `log`. The kernel kills it when
  * the calling thread ends. If it cannot be executed, it exits with status 127. */
-MUST_CHECK enum err supervisor_spawn(const char *const argv[], const char *log, pid_t *ret,
+[[nodiscard]] enum err supervisor_spawn(const char *const argv[], const char *log, pid_t *ret,
     struct diag *diag);

@@ -261,7 +261,7 @@ doctor_check_local_agent(struct doctor *doctor)
 		doctor->arena);
 
 	if (reply.e == OK)
-		IGNORE_RESULT(value_from_json(doctor->arena, reply.body, NULL, &health, NULL));
+		(void)value_from_json(doctor->arena, reply.body, NULL, &health, NULL);
 	if (value_defined(show_value_at(health, "node")))
 		check_local_status(doctor, url, health);
 	else if (doctor->options->agent != NULL)

@@ -67,7 +67,7 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 	struct str name = value_str(query.key), why = wire_str_or(result, "reason", STR(""));
 
 	if (value_defined(result) || doctor->options->files.n != 0)
-		IGNORE_RESULT(map_put(&doctor->queried, key, doctor));
+		(void)map_put(&doctor->queried, key, doctor);
 	if (value_is_number(result)) {
 		add_value(doctor, key, name, result, STR("Prometheus"));
 		return;

@@ -139,7 +139,7 @@ decisions_fold_probes(struct arena *arena, struct value rows, bool newest_first)
 		row_decision_read(rows.items[newest_first ? i : rows.len - 1 - i], &decision);
 		row_status_read(decision.status, &status);
 		if (!status.probing)
-			IGNORE_RESULT(map_delete(&probing, decision.key));
+			(void)map_delete(&probing, decision.key);
 		else if (map_put(&probing, decision.key, kept) != NULL)
 			continue;
 		kept[newest_first ? n : rows.len - 1 - n] = decision.raw;

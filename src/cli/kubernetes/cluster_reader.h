@@ -14,12 +14,12 @@ struct cluster_reader {
 
 /* Returns the resources that the cluster serves, in `arena`, for cluster_reader_serves(). Returns
  * ERR_IO if kubectl is missing or lists none. */
-MUST_CHECK enum err cluster_reader_discover(struct arena *arena,
+[[nodiscard]] enum err cluster_reader_discover(struct arena *arena,
     const struct cluster_reader *reader, const char **ret_served, struct diag *diag);
 
 /* Returns true if `served` has `resource`, which is PLURAL.GROUP, or PLURAL in the core group. */
 bool cluster_reader_serves(const char *served, const char *resource);
 
 /* Returns the objects of a resource as a List in JSON, in `arena`. Returns ERR_IO or ERR_LIMIT. */
-MUST_CHECK enum err cluster_reader_list(struct arena *arena, const struct cluster_reader *reader,
+[[nodiscard]] enum err cluster_reader_list(struct arena *arena, const struct cluster_reader *reader,
     const char *resource, struct str *ret_json, struct diag *diag);

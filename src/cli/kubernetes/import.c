@@ -51,7 +51,7 @@ report_error(void *ctx, const struct diag *diag)
 {
 	struct import_ctx *c = ctx;
 
-	IGNORE_RESULT(client_error(EXIT_FAILED, "%s", diag->text));
+	(void)client_error(EXIT_FAILED, "%s", diag->text);
 	c->read_failed = true;
 }
 
@@ -63,10 +63,10 @@ add_text(void *ctx, const char *name, struct str text)
 
 	if (importer_add(&c->importer, text, &diag) == OK)
 		return;
-	IGNORE_RESULT(client_error(EXIT_FAILED, "%s: %s%s", name, diag.text,
+	(void)client_error(EXIT_FAILED, "%s: %s%s", name, diag.text,
 	    str_find(text, STR("{{"), 0) < 0 ?
 		"" :
-		"; render templates first, as in `helm template CHART | regent import -f -`"));
+		"; render templates first, as in `helm template CHART | regent import -f -`");
 	c->read_failed = true;
 }
 

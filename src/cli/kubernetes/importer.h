@@ -25,7 +25,7 @@ const char *importer_resource(size_t i);
 
 /* Adds the objects in JSON or multi-document YAML, including the items of lists. Returns
  * ERR_SYNTAX or ERR_LIMIT. */
-MUST_CHECK enum err importer_add(struct importer *importer, struct str text, struct diag *diag);
+[[nodiscard]] enum err importer_add(struct importer *importer, struct str text, struct diag *diag);
 
 /* Translates all objects, and fills in the texts and counts. Every spec in the output has
  * passed the controllers' validation. */

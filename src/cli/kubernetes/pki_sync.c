@@ -79,7 +79,7 @@ call_api(struct sync *sync, struct k8s_request request, struct value body)
 	sync->response = VALUE_UNDEF;
 	sync->result = k8s_call(sync->client, &request, NULL, &sync->diag);
 	if (sync->result == OK)
-		IGNORE_RESULT(uv_run(&sync->loop, UV_RUN_DEFAULT));
+		(void)uv_run(&sync->loop, UV_RUN_DEFAULT);
 	buf_fini(&text);
 	return sync->result;
 }
@@ -456,10 +456,10 @@ run_pki_sync(const struct call *call)
 		e = err_errno(&sync.diag, sync.dir);
 	if (e == OK) {
 		e = sync_all(&sync);
-		IGNORE_RESULT(file_remove_tree(sync.dir, NULL));
+		(void)file_remove_tree(sync.dir, NULL);
 	}
 	k8s_client_free(sync.client);
-	IGNORE_RESULT(uv_run(&sync.loop, UV_RUN_DEFAULT));
+	(void)uv_run(&sync.loop, UV_RUN_DEFAULT);
 	MUST(uv_loop_close(&sync.loop) == 0);
 	return e == OK ? code : client_error_diag(EXIT_FAILED, &sync.diag);
 }

@@ -103,14 +103,14 @@ struct bench {
 	struct buf socket; /* path of the --e2e server's socket */
 };
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_diag(struct bench *b, const char *prefix, const struct diag *diag)
 {
 	rego_error_add(&b->errors, REGO_OK, NULL, "%s%s", prefix, diag->text);
 	return ERR_SYNTAX;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_texts(struct bench *b, struct str *ret_query)
 {
 	const struct bench_options *options = b->options;
@@ -144,7 +144,7 @@ policy_paths_from(const struct bench_options *options)
 		.activation_error = "bundle activation failed: " };
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 prepare(struct bench *b)
 {
 	const struct bench_options *options = b->options;
@@ -225,10 +225,10 @@ start_server(const struct bench *b, const char *socket)
 
 	if (pid != 0)
 		return pid;
-	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGTERM));
+	(void)prctl(PR_SET_PDEATHSIG, SIGTERM);
 	null_fd = open("/dev/null", O_WRONLY);
 	if (null_fd >= 0)
-		IGNORE_RESULT(dup2(null_fd, STDERR_FILENO));
+		(void)dup2(null_fd, STDERR_FILENO);
 	_exit((int)serve_run(b->call, &opts, &b->options->policy, read_served, &watch));
 }
 
@@ -303,7 +303,7 @@ record_response(struct bench *b, struct str body, struct measure_stats *stats)
 	struct value response = VALUE_UNDEF, metrics, result;
 	int64_t n;
 
-	IGNORE_RESULT(value_from_json(b->arena, body, &json_limits_default, &response, NULL));
+	(void)value_from_json(b->arena, body, &json_limits_default, &response, NULL);
 	metrics = value_get(response, value_string_c("metrics"));
 	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
 		if (value_to_int64(metrics.pairs[i].val, &n))
@@ -347,14 +347,14 @@ is_listening(const char *path)
 
 	if (fd < 0)
 		return false;
-	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s", path));
+	(void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
 	connected = connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
-	IGNORE_RESULT(close(fd));
+	(void)close(fd);
 	return connected;
 }
 
 /* Waits for the server's socket, then sends one warm-up request. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 await_server(struct bench *b, pid_t pid)
 {
 	int64_t until = clock_mono_ns() + START_MAX_S * NS_PER_S;
@@ -367,13 +367,13 @@ await_server(struct bench *b, pid_t pid)
 			    "the benchmark server did not start");
 			return ERR_IO;
 		}
-		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS * NS_PER_MS },
-		    NULL));
+		(void)nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS * NS_PER_MS },
+		    NULL);
 	}
 	return send_request(b, &unused);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 run_all(struct bench *b)
 {
 	const struct bench_options *options = b->options;
@@ -397,7 +397,7 @@ run_all(struct bench *b)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 run_served(struct bench *b)
 {
 	char dir[] = "/tmp/regent-bench.XXXXXX";
@@ -416,11 +416,11 @@ run_served(struct bench *b)
 	if (e == OK)
 		e = run_all(b);
 	if (pid > 0) {
-		IGNORE_RESULT(kill(pid, SIGTERM));
-		IGNORE_RESULT(waitpid(pid, NULL, 0));
+		(void)kill(pid, SIGTERM);
+		(void)waitpid(pid, NULL, 0);
 	}
-	IGNORE_RESULT(unlink(buf_cstr(&b->socket)));
-	IGNORE_RESULT(rmdir(dir));
+	(void)unlink(buf_cstr(&b->socket));
+	(void)rmdir(dir);
 	buf_fini(&b->socket);
 	return e;
 }

@@ -9,7 +9,7 @@ enum {
 
 /* -- Measuring ------------------------------------------------------------ */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 measure_n(measure_fn *once, void *data, uint64_t n, struct measure_stats *m)
 {
 	uint64_t allocs = mem_count();

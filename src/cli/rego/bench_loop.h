@@ -36,7 +36,7 @@ struct measure_stats {
 typedef enum err measure_fn(void *data, struct measure_stats *stats);
 /* Calls `once` in growing batches until a batch takes one second, and stores
  * that batch's statistics. Stops at the first error and returns it. */
-MUST_CHECK enum err measure(measure_fn *once, void *data, struct measure_stats *ret);
+[[nodiscard]] enum err measure(measure_fn *once, void *data, struct measure_stats *ret);
 /* Adds a sample to the series `name`. A new name is copied to `arena`. Series
  * beyond MEASURE_SERIES_MAX are dropped. */
 void measure_add(struct measure_stats *measured, struct arena *arena, struct str name,

@@ -131,7 +131,7 @@ warn_ignored_manifests(const struct builder *b)
 	buf_fini(&out);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_files(struct builder *b)
 {
 	const struct policy_paths paths = { .data = b->call->args,
@@ -165,7 +165,7 @@ read_files(struct builder *b)
 
 /* Reads one bundle. A single bundle keeps its paths; with several, each gets
  * its own prefix. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_bundle(struct builder *b, const char *path, bool standalone, const struct bundle_options *opts)
 {
 	const char *prefix = "";
@@ -205,7 +205,7 @@ read_bundle(struct builder *b, const char *path, bool standalone, const struct b
 /* -- Merging bundles ------------------------------------------------------ */
 
 /* Merges the roots of all bundles. Overlapping roots are an error. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 merge_roots(struct builder *b)
 {
 	VEC(struct value) roots = { 0 };
@@ -267,7 +267,7 @@ all_generated(const struct builder *b)
 	return true;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 merge(struct builder *b)
 {
 	struct row_manifest manifest;
@@ -289,7 +289,7 @@ merge(struct builder *b)
 }
 
 /* Reads the bundles in path order, without duplicates. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_bundles(struct builder *b)
 {
 	struct bundle_options opts = { .empty = true,
@@ -325,7 +325,7 @@ compile_options(const struct builder *b)
 	};
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check(struct builder *b)
 {
 	const struct rego_options opts = compile_options(b);
@@ -383,7 +383,7 @@ keep_rules(struct builder *b, const struct rego_source *originals)
 	warn("the bundle is not optimized", "a push would refuse the optimized rules");
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 optimize(struct builder *b)
 {
 	const struct rego_options options = compile_options(b);
@@ -439,7 +439,7 @@ format(struct builder *b, struct rego_source *source)
 
 /* Loads and compiles the archive, so that a bundle that no server could
  * activate fails the build. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 reload(struct builder *b, struct str archive)
 {
 	const struct bundle_options read = { .unverified = true, .empty = true };
@@ -466,7 +466,7 @@ reload(struct builder *b, struct str archive)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 write_bundle(struct builder *b)
 {
 	const char *output = b->options->output;

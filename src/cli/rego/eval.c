@@ -265,7 +265,7 @@ run_coverage_passes(struct evaluation *ev)
 		eval.meter = NULL;
 		eval.print = NULL;
 		eval.builtin_errors = NULL;
-		IGNORE_RESULT(rego_eval(ev->query, &eval, ev->call->arena, &results, &errors));
+		(void)rego_eval(ev->query, &eval, ev->call->arena, &results, &errors);
 	}
 }
 
@@ -438,7 +438,7 @@ evaluate(struct evaluation *ev)
 	if (!is_traced(ev->options) && !ev->options->partial &&
 	    (e == ERR_EVAL || ev->builtin_errors.list.n > 0))
 		add_stacks(ev);
-	IGNORE_RESULT(policy_deadline(0));
+	(void)policy_deadline(0);
 	command_print_error(&ev->printed);
 	if (ev->options->strict_errors && ev->builtin_errors.list.n > 0)
 		e = fail_with_first_builtin_error(ev);
@@ -565,7 +565,7 @@ print_analysis(struct evaluation *ev)
 	} else {
 		begin_eval(ev);
 		rego_explain(ev->query, &ev->eval, &out);
-		IGNORE_RESULT(policy_deadline(0));
+		(void)policy_deadline(0);
 	}
 	command_print_data(&out);
 	buf_fini(&out);
@@ -654,7 +654,7 @@ run_again(struct evaluation *first)
 	e = compile(&ev, first->text);
 	if (e == OK)
 		e = run_query(&ev);
-	IGNORE_RESULT(policy_deadline(0));
+	(void)policy_deadline(0);
 	command_print_error(&ev.printed);
 	if (e == OK) {
 		stopwatch_add_run(&first->watch, &ev.watch);

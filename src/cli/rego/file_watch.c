@@ -21,7 +21,7 @@ struct watch {
 
 #define CHANGES (IN_MODIFY | IN_CREATE | IN_DELETE | IN_MOVE | IN_DELETE_SELF)
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_dir(struct watch *watch, const char *path, struct diag *diag)
 {
 	if (watch->n >= WATCH_FOLDERS_MAX)
@@ -34,7 +34,7 @@ add_dir(struct watch *watch, const char *path, struct diag *diag)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_path(struct watch *watch, const char *path, struct diag *diag)
 {
 	char *name = mem_strdup(path);
@@ -49,7 +49,7 @@ add_path(struct watch *watch, const char *path, struct diag *diag)
 			e = add_dir(watch, dirname(name), diag);
 	}
 	if (fts != NULL)
-		IGNORE_RESULT(fts_close(fts));
+		(void)fts_close(fts);
 	mem_free(name);
 	return e;
 }
@@ -102,7 +102,7 @@ watch_has_changed(struct watch *watch)
 	int n = 0;
 
 	while (drain_events(watch) && n++ < WATCH_CHANGES_MAX)
-		IGNORE_RESULT(poll(&fd, 1, WATCH_QUIET_MS));
+		(void)poll(&fd, 1, WATCH_QUIET_MS);
 	return n > 0;
 }
 

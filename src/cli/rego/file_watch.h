@@ -14,7 +14,7 @@ struct watch;
 /* Starts watching the directories of `paths`, which may have a data prefix
  * ("a.b:path"). Returns ERR_LIMIT above WATCH_FOLDERS_MAX directories, or a
  * system error. The caller frees `*ret` with watch_free. */
-MUST_CHECK enum err watch_new(const char *const *paths, size_t n, struct watch **ret,
+[[nodiscard]] enum err watch_new(const char *const *paths, size_t n, struct watch **ret,
     struct diag *diag);
 void watch_free(struct watch *watch); /* accepts NULL */
 /* Returns true if a file changed since the last call, after waiting for the

@@ -227,7 +227,7 @@ write_file(struct fmt *fmt, const char *path, struct str text)
 
 	if (fd < 0) {
 		buf_add_c(&fmt->errors, "failed to open file for writing: ");
-		IGNORE_RESULT(path_error(fmt, "open", path));
+		(void)path_error(fmt, "open", path);
 		return EXIT_ERROR;
 	}
 	e = policy_overwrite_file(fd, text, &diag);

@@ -29,14 +29,14 @@ policy_deadline(int64_t ns)
 	struct itimerval timer = { 0 };
 
 	/* A zero timer cancels the previous one. */
-	IGNORE_RESULT(setitimer(ITIMER_REAL, &timer, NULL));
+	(void)setitimer(ITIMER_REAL, &timer, NULL);
 	atomic_store(&deadline_expired, false);
 	if (ns <= 0)
 		return NULL;
-	IGNORE_RESULT(sigaction(SIGALRM, &action, NULL));
+	(void)sigaction(SIGALRM, &action, NULL);
 	timer.it_value.tv_sec = ns / NS_PER_S;
 	timer.it_value.tv_usec = MAX(ns % NS_PER_S / NS_PER_US, 1);
-	IGNORE_RESULT(setitimer(ITIMER_REAL, &timer, NULL));
+	(void)setitimer(ITIMER_REAL, &timer, NULL);
 	return &deadline_expired;
 }
 
@@ -346,8 +346,8 @@ add_syntax_errors(struct arena *arena, const struct load *load,
 			(next < load->error_positions.n && load->error_positions.items[next] <= i)))
 			avec_push(arena, &all.list, errors->list.items[next++]);
 		if (i < load->sources.n)
-			IGNORE_RESULT(rego_check_syntax(&load->sources.items[i], 1, capabilities,
-			    &all));
+			(void)rego_check_syntax(&load->sources.items[i], 1, capabilities,
+			    &all);
 	}
 	*errors = all;
 }

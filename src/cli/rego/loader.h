@@ -124,12 +124,12 @@ struct policy_paths {
 
 /* Loads all files and bundles in `paths`. Adds errors to `errors` and returns
  * ERR_SYNTAX, or ERR_REFUSED if bundle roots overlap. */
-MUST_CHECK enum err policy_read(struct arena *arena, const struct policy_paths *paths,
+[[nodiscard]] enum err policy_read(struct arena *arena, const struct policy_paths *paths,
     struct load *ret, struct rego_errors *errors);
 
 /* Resolves --capabilities as a file, or else as an OPA version. Sets `*ret` to
  * NULL without the flag. Returns ERR_INVAL if it is neither. */
-MUST_CHECK enum err policy_capabilities(struct arena *arena, const struct policy_options *options,
+[[nodiscard]] enum err policy_capabilities(struct arena *arena, const struct policy_options *options,
     const struct rego_capabilities **ret, struct diag *diag);
 
 struct opa_settings;
@@ -142,12 +142,12 @@ const struct rego_host *policy_host(const struct rego_capabilities *capabilities
 
 /* Loads the JSON Schemas at `path` into `opts`. Does nothing if `path` is NULL
  * or empty. */
-MUST_CHECK enum err policy_schemas(struct arena *arena, const char *path, struct rego_options *opts,
+[[nodiscard]] enum err policy_schemas(struct arena *arena, const char *path, struct rego_options *opts,
     struct rego_errors *errors);
 
 /* Checks that the bundle's modules parse and that their packages lie within its
  * roots. Adds the first error, starting with `prefix`, and returns ERR_SYNTAX. */
-MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
+[[nodiscard]] enum err policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
     const struct bundle *bundle, const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct rego_errors *errors);
 
@@ -158,7 +158,7 @@ void policy_format_errors(const struct rego_errors *errors, bool bundle, struct 
 /* Overwrites the file `fd` with `text` in place and closes it, which preserves
  * its owner and hard links. Space is reserved first, so a full disk leaves the
  * old contents intact. */
-MUST_CHECK enum err policy_overwrite_file(int fd, struct str text, struct diag *diag);
+[[nodiscard]] enum err policy_overwrite_file(int fd, struct str text, struct diag *diag);
 
 /* Starts a timer and returns a flag that becomes true after `ns` nanoseconds.
  * Replaces any previous timer, since it uses SIGALRM. If `ns` is 0, stops the

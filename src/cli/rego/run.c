@@ -39,7 +39,7 @@ static const struct option run_table[] = {
 };
 #undef AT
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_files(const struct call *call, struct arena *arena, struct policy_bundles *bundles,
     struct load *ret, struct rego_errors *errors)
 {

@@ -72,7 +72,7 @@ release(void *arena)
 	arena_free(arena);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 load(struct server *s, struct rego_errors *errors)
 {
 	struct arena *arena = arena_new();
@@ -148,7 +148,7 @@ tls_stamp(const struct serve_options *options)
 }
 
 /* Reads the TLS files, and passes them to the listeners that are open. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 load_tls(struct server *s, struct diag *diag)
 {
 	const struct serve_options *options = s->options;
@@ -203,7 +203,7 @@ count_response(void *owner, const struct http_response *response)
 	struct server *s = owner;
 	char code[16];
 
-	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", response->status));
+	(void)snprintf(code, sizeof(code), "%u", response->status);
 	metric_add(s->metrics, METRIC_HTTP_REQUESTS, code, NULL, 1);
 }
 
@@ -283,7 +283,7 @@ peer_role(void *owner, const struct pki_identity *identity)
 
 /* Selects TLS as OPA does: for https://, and with --tls-cert-file for every TCP
  * address without a scheme. Restricts the routes if nothing controls remote access. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 select_tls(struct server *s, const char *address, struct http_config *config, struct diag *diag)
 {
 	struct http_listener_config *listener = &config->listener;
@@ -316,7 +316,7 @@ select_tls(struct server *s, const char *address, struct http_config *config, st
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 listen_at(struct server *s, const char *address, bool diagnostic, struct diag *diag)
 {
 	const struct serve_options *options = s->options;
@@ -353,7 +353,7 @@ listen_at(struct server *s, const char *address, bool diagnostic, struct diag *d
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 listen_all(struct server *s, struct diag *diag)
 {
 	const struct option_list *addresses = &s->options->addresses;
@@ -436,7 +436,7 @@ run_until(struct server *s, bool (*done)(struct server *), uint64_t seconds)
 		if (s->signals != signals ||
 		    (uint64_t)((clock_mono_ns() - start_ns) / NS_PER_S) >= seconds)
 			return false;
-		IGNORE_RESULT(uv_run(&s->loop, UV_RUN_ONCE));
+		(void)uv_run(&s->loop, UV_RUN_ONCE);
 	}
 	return true;
 }
@@ -459,18 +459,18 @@ close_loop(struct server *s)
 	decision_log_free(s->console);
 	decision_log_free(s->uploader);
 	if (s->temporary != NULL)
-		IGNORE_RESULT(file_remove_tree(s->temporary, &(struct diag){ 0 }));
+		(void)file_remove_tree(s->temporary, &(struct diag){ 0 });
 	uv_close((uv_handle_t *)&s->term, NULL);
 	uv_close((uv_handle_t *)&s->interrupt, NULL);
 	uv_close((uv_handle_t *)&s->timer, NULL);
-	IGNORE_RESULT(uv_run(&s->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&s->loop, UV_RUN_DEFAULT);
 	MUST(uv_loop_close(&s->loop) == 0);
 	pki_close(s->pki);
 	for (size_t i = 0; i < ARRAY_LEN(s->tls_texts); i++)
 		buf_fini(&s->tls_texts[i]);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 open_logs(struct server *s, struct opa_log *log, struct diag *diag)
 {
 	struct decision_log_config *upload = &s->settings.upload;
@@ -541,8 +541,8 @@ serve(struct server *s, const struct policy_options *policy)
 	if (listen_all(s, &diag) != OK)
 		return command_usage(s->call->command, "%s", diag.text);
 	while (s->signals == 0)
-		IGNORE_RESULT(uv_run(&s->loop, UV_RUN_ONCE));
-	IGNORE_RESULT(run_until(s, NULL, options->shutdown_wait_s));
+		(void)uv_run(&s->loop, UV_RUN_ONCE);
+	(void)run_until(s, NULL, options->shutdown_wait_s);
 	return EXIT_OK;
 }
 

@@ -7,7 +7,7 @@ struct envoy_plugin;
 
 /* Serves Envoy's ext_authz protocol in plaintext at `address`, with `n_threads`
  * workers. The pointers must outlive the plugin. Fails like grpc_server_new(). */
-MUST_CHECK enum err envoy_plugin_new(uv_loop_t *loop, const char *address,
+[[nodiscard]] enum err envoy_plugin_new(uv_loop_t *loop, const char *address,
     const struct envoy_settings *settings, struct opa *opa, unsigned n_threads,
     struct envoy_plugin **ret, struct diag *diag);
 

@@ -22,7 +22,7 @@ static const struct option sign_table[] = {
 
 static const struct sign_options sign_defaults = { .output = "." };
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 sign(const struct call *call, struct diag *diag)
 {
 	const struct sign_options *options = call->options;

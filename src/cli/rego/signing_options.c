@@ -11,7 +11,7 @@ enum {
 };
 
 /* Reads the file `key` if it exists. Otherwise the argument itself is the key. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_key(struct arena *arena, const char *key, struct str *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
@@ -59,7 +59,7 @@ signing_verifier(struct arena *arena, const struct signing_options *options,
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_claims(struct arena *arena, const char *path, struct value *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
@@ -79,7 +79,7 @@ read_claims(struct arena *arena, const char *path, struct value *ret, struct dia
 }
 
 /* Adds the claims of --region, --namespace and --expires, which OPA ignores. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_restrictions(struct arena *arena, const struct signing_options *options, struct value *claims,
     struct diag *diag)
 {

@@ -58,13 +58,13 @@ struct signing_options {
 
 /* Builds a verifier in `arena` from the flags. Sets `*ret` to NULL without
  * --verification-key. Fails if the key file cannot be read. */
-MUST_CHECK enum err signing_verifier(struct arena *arena, const struct signing_options *options,
+[[nodiscard]] enum err signing_verifier(struct arena *arena, const struct signing_options *options,
     const struct bundle_verifier **ret, struct diag *diag);
 
 /* Builds a signer in `arena` from the flags. Sets `*ret` to NULL without
  * --signing-key. Returns ERR_REFUSED for claims without a key, ERR_SYNTAX for
  * invalid claims, or a file error. */
-MUST_CHECK enum err signing_signer(struct arena *arena, const struct signing_options *options,
+[[nodiscard]] enum err signing_signer(struct arena *arena, const struct signing_options *options,
     const struct bundle_signer **ret, struct diag *diag);
 
 /* Returns --signing-alg, or "RS256". */

@@ -257,7 +257,7 @@ is_number(const char *text)
 {
 	char *end;
 
-	IGNORE_RESULT(strtod(text, &end));
+	(void)strtod(text, &end);
 	return text[0] != '\0' && *end == '\0';
 }
 

@@ -136,7 +136,7 @@ bench_one(struct run *run, struct test_execution *done)
 	test.skip = false;
 	done->result = test_run(done->arena, run->policy, &test, &eval);
 	done->result.log = &done->log;
-	IGNORE_RESULT(policy_deadline(0));
+	(void)policy_deadline(0);
 	if (done->result.outcome == TEST_PASS || value_defined(done->result.cases))
 		measure_one(run, done);
 	if (done->result.outcome == TEST_PASS && done->test->skip)
@@ -158,8 +158,7 @@ run_coverage_passes(struct run *run, const struct test_execution *done)
 		eval.host = &done->host;
 		eval.trace = &run->cover.sets[i].sink;
 		if (run->cover.enabled[i])
-			IGNORE_RESULT(test_run(arena, run->policy, done->test, &eval).outcome ==
-			    TEST_PASS);
+			(void)test_run(arena, run->policy, done->test, &eval);
 		arena_free(arena);
 	}
 }
@@ -176,13 +175,13 @@ add_stack(struct run *run, struct test_execution *done)
 
 	opts.trace = true;
 	if (run->traced == NULL)
-		IGNORE_RESULT(test_compile(run->load.sources.items, run->load.sources.n, &opts,
-		    &run->traced, &errors));
+		(void)test_compile(run->load.sources.items, run->load.sources.n, &opts,
+		    &run->traced, &errors);
 	if (run->traced != NULL) {
 		again = test_run(done->arena, run->traced, done->test, &eval);
 		rego_errors_copy_stacks(&done->result.errors, &again.errors);
 	}
-	IGNORE_RESULT(policy_deadline(0));
+	(void)policy_deadline(0);
 }
 
 /* Updates the totals. A test with cases counts once per case. */
@@ -268,9 +267,9 @@ wait_change(struct pool *pool, int64_t until)
 	struct timespec at = { .tv_sec = until / NS_PER_S, .tv_nsec = until % NS_PER_S };
 
 	if (until == 0)
-		IGNORE_RESULT(pthread_cond_wait(&pool->changed, &pool->lock));
+		(void)pthread_cond_wait(&pool->changed, &pool->lock);
 	else
-		IGNORE_RESULT(pthread_cond_timedwait(&pool->changed, &pool->lock, &at));
+		(void)pthread_cond_timedwait(&pool->changed, &pool->lock, &at);
 }
 
 static void *
@@ -280,7 +279,7 @@ worker_main(void *data)
 	struct pool *pool = worker->pool;
 	struct test_execution *done;
 
-	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+	(void)pthread_mutex_lock(&pool->lock);
 	while (pool->next < pool->n) {
 		if (pool->next - pool->reported >= TEST_AHEAD_MAX) {
 			wait_change(pool, 0);
@@ -290,14 +289,14 @@ worker_main(void *data)
 		begin(pool->run, pool->tests[pool->next++], done);
 		atomic_store(&worker->cancel, false);
 		worker->deadline = clock_mono_ns() + test_timeout(pool->run->options);
-		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+		(void)pthread_mutex_unlock(&pool->lock);
 		run_plain(pool->run, done, &worker->cancel);
-		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+		(void)pthread_mutex_lock(&pool->lock);
 		worker->deadline = 0;
 		done->ready = true;
 	}
-	IGNORE_RESULT(pthread_cond_broadcast(&pool->changed));
-	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+	(void)pthread_cond_broadcast(&pool->changed);
+	(void)pthread_mutex_unlock(&pool->lock);
 	return NULL;
 }
 
@@ -329,8 +328,8 @@ add_workers(struct pool *pool, size_t n)
 {
 	pthread_attr_t attr;
 
-	IGNORE_RESULT(pthread_attr_init(&attr));
-	IGNORE_RESULT(pthread_attr_setstacksize(&attr, TEST_STACK_BYTES));
+	(void)pthread_attr_init(&attr);
+	(void)pthread_attr_setstacksize(&attr, TEST_STACK_BYTES);
 	while (pool->n_workers < n) {
 		struct worker *worker = &pool->workers[pool->n_workers];
 
@@ -340,7 +339,7 @@ add_workers(struct pool *pool, size_t n)
 			break;
 		pool->n_workers++;
 	}
-	IGNORE_RESULT(pthread_attr_destroy(&attr));
+	(void)pthread_attr_destroy(&attr);
 }
 
 /* Starts the pool. Returns false if no thread can be created. Without
@@ -351,23 +350,23 @@ start(struct pool *pool)
 {
 	pthread_condattr_t clock;
 
-	IGNORE_RESULT(pthread_mutex_init(&pool->lock, NULL));
-	IGNORE_RESULT(pthread_condattr_init(&clock));
-	IGNORE_RESULT(pthread_condattr_setclock(&clock, CLOCK_MONOTONIC));
-	IGNORE_RESULT(pthread_cond_init(&pool->changed, &clock));
-	IGNORE_RESULT(pthread_condattr_destroy(&clock));
+	(void)pthread_mutex_init(&pool->lock, NULL);
+	(void)pthread_condattr_init(&clock);
+	(void)pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
+	(void)pthread_cond_init(&pool->changed, &clock);
+	(void)pthread_condattr_destroy(&clock);
 	if (pool->run->options->parallel == 0)
 		pool->ramp_up_ns = clock_mono_ns() + TEST_POLL_MS * NS_PER_MS;
-	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+	(void)pthread_mutex_lock(&pool->lock);
 	add_workers(pool, pool->ramp_up_ns != 0 ? 1 : pool->parallel);
-	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+	(void)pthread_mutex_unlock(&pool->lock);
 	return pool->n_workers > 0;
 }
 
 static void
 report_in_order(struct pool *pool)
 {
-	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+	(void)pthread_mutex_lock(&pool->lock);
 	while (pool->reported < pool->n) {
 		struct test_execution *done = &pool->done[pool->reported];
 
@@ -380,19 +379,19 @@ report_in_order(struct pool *pool)
 			wait_change(pool, cancel_expired(pool));
 			continue;
 		}
-		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+		(void)pthread_mutex_unlock(&pool->lock);
 		finish(pool->run, done);
-		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+		(void)pthread_mutex_lock(&pool->lock);
 		pool->reported++;
-		IGNORE_RESULT(pthread_cond_broadcast(&pool->changed));
+		(void)pthread_cond_broadcast(&pool->changed);
 		if (pool->reported < pool->n && done[1].ready &&
 		    pool->run->out.len < TEST_FLUSH_BYTES)
 			continue;
-		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+		(void)pthread_mutex_unlock(&pool->lock);
 		flush_output(pool->run);
-		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+		(void)pthread_mutex_lock(&pool->lock);
 	}
-	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+	(void)pthread_mutex_unlock(&pool->lock);
 }
 
 static bool
@@ -411,9 +410,9 @@ run_pool(struct run *run, const struct test_case *const *tests, struct test_exec
 	if (started)
 		report_in_order(pool);
 	for (size_t i = 0; i < pool->n_workers; i++)
-		IGNORE_RESULT(pthread_join(pool->workers[i].thread, NULL));
-	IGNORE_RESULT(pthread_cond_destroy(&pool->changed));
-	IGNORE_RESULT(pthread_mutex_destroy(&pool->lock));
+		(void)pthread_join(pool->workers[i].thread, NULL);
+	(void)pthread_cond_destroy(&pool->changed);
+	(void)pthread_mutex_destroy(&pool->lock);
 	return started;
 }
 
@@ -444,7 +443,7 @@ test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 			bench_one(run, &done[i]);
 		else
 			run_plain(run, &done[i], policy_deadline(test_timeout(run->options)));
-		IGNORE_RESULT(policy_deadline(0));
+		(void)policy_deadline(0);
 		finish(run, &done[i]);
 		flush_output(run);
 	}

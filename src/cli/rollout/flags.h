@@ -36,5 +36,5 @@ bool rollout_flags_given(const struct rollout_flags *flags);
 
 /* Adds `rules` and `approve` to the request arguments `*args`. Returns EXIT_USAGE for an
  * invalid duration or an empty reason. */
-MUST_CHECK enum exit_code rollout_flags_add_args(const struct rollout_flags *flags,
+[[nodiscard]] enum exit_code rollout_flags_add_args(const struct rollout_flags *flags,
     struct arena *arena, struct value *args);

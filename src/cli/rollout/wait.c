@@ -216,7 +216,7 @@ poll_until_done(struct waiter *w)
 			w->next_log_ns = 0;
 		}
 		if (!value_defined(w->result))
-			IGNORE_RESULT(sleep(POLL_S));
+			(void)sleep(POLL_S);
 	}
 	buf_fini(&error);
 }

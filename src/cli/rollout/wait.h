@@ -9,5 +9,5 @@
  * Prints the progress and the conclusion. With --json they go to standard error, and the final
  * row, allocated in `arena`, to standard output. Returns EXIT_OK once the version is active,
  * EXIT_WORSE, EXIT_INCONCLUSIVE or EXIT_ABORTED, or EXIT_UNKNOWN after a long outage. */
-MUST_CHECK enum exit_code rollout_wait(const struct client_options *options, struct arena *arena,
+[[nodiscard]] enum exit_code rollout_wait(const struct client_options *options, struct arena *arena,
     struct value started);

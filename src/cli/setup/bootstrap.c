@@ -207,7 +207,7 @@ write_cluster(struct plan *plan, const char *out, struct diag *diag)
 		    err_set(diag, ERR_EXISTS,
 			"%s exists, so nothing was written: choose a new directory", out);
 	if (e != OK)
-		IGNORE_RESULT(file_remove_tree(root, NULL));
+		(void)file_remove_tree(root, NULL);
 	return e;
 }
 

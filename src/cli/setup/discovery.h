@@ -51,5 +51,5 @@ struct services {
 
 /* Lists the services that have a histogram, and blocks until the server has responded. The result
  * is allocated in `arena`, and borrows from `resources`. Returns ERR_IO with the server's error. */
-MUST_CHECK enum err discover_services(struct arena *arena, const struct discovery_source *source,
+[[nodiscard]] enum err discover_services(struct arena *arena, const struct discovery_source *source,
     struct plugin_proposals *resources, struct services *ret, struct diag *diag);

@@ -31,7 +31,7 @@ struct inventory;
 
 /* Reads one namespace, or all if `space` is NULL, in kubectl's current context. Returns ERR_IO,
  * ERR_LIMIT or ERR_SYNTAX. Routes that the user may not list are left out. */
-MUST_CHECK enum err inventory_read(struct arena *arena, const char *space,
+[[nodiscard]] enum err inventory_read(struct arena *arena, const char *space,
     struct inventory **ret_inventory, struct diag *diag);
 
 /* Returns the array of objects of a kind, such as "Ingress". It is empty if there are none. */

@@ -29,10 +29,10 @@ struct plugin_proposals {
 
 /* Runs each command, whose words are separated by spaces, and blocks until it has listed its
  * resources. Returns an error that names the command if one fails or times out. */
-MUST_CHECK enum err plugins_discover(struct plugin_proposals *found, const char *const commands[],
+[[nodiscard]] enum err plugins_discover(struct plugin_proposals *found, const char *const commands[],
     size_t n, struct diag *diag);
 
 /* Adds the resources in a plugin's response to `discover`. Returns ERR_IO with the plugin's
  * error, or ERR_SYNTAX, ERR_LIMIT or ERR_INVAL for a malformed response. */
-MUST_CHECK enum err plugin_proposals_add(struct plugin_proposals *found, const char *plugin,
+[[nodiscard]] enum err plugin_proposals_add(struct plugin_proposals *found, const char *plugin,
     struct str response, struct diag *diag);

@@ -7,13 +7,13 @@ struct prometheus_client;
 
 /* Returns a client that lives in `arena`, as do all its results. `description` is `url` with its
  * options (net/http/service.h). Returns the error of a file that those name. */
-MUST_CHECK enum err prometheus_client_open(struct arena *arena, const char *url,
+[[nodiscard]] enum err prometheus_client_open(struct arena *arena, const char *url,
     const char *description, struct prometheus_client **ret_client, struct diag *diag);
 void prometheus_client_close(struct prometheus_client *client); /* Accepts NULL. */
 
 /* Runs a query as of `ago_s` seconds ago, and returns the array of its series. Returns ERR_IO with
  * the server's error. */
-MUST_CHECK enum err prometheus_client_query(struct prometheus_client *client, const char *text,
+[[nodiscard]] enum err prometheus_client_query(struct prometheus_client *client, const char *text,
     int64_t ago_s, struct value *ret, struct diag *diag);
 
 /* Returns true if the server has rejected the latest query as invalid. */

@@ -87,9 +87,9 @@ queue_read(struct arena *arena, const struct queue_exporter *exporter, struct va
 
 	if (queue.name == NULL)
 		return queue;
-	IGNORE_RESULT(label_match(arena, labels, "namespace", &text));
-	IGNORE_RESULT(label_match(arena, labels, "job", &text));
-	IGNORE_RESULT(label_match(arena, labels, exporter->scope_label, &text));
+	(void)label_match(arena, labels, "namespace", &text);
+	(void)label_match(arena, labels, "job", &text);
+	(void)label_match(arena, labels, exporter->scope_label, &text);
 	queue.broker_matchers = arena_strdup(arena, buf_cstr(&text));
 	label_add_matcher(&text, exporter->name_label, queue.name);
 	queue.matchers = buf_move(arena, &text).p;

@@ -11,7 +11,7 @@ struct scaffold_value {
 /* Writes the files of the embedded `template` below `dir`, which is created if necessary.
  * Returns ERR_EXISTS, and writes nothing, if one of them exists. An existing .gitignore is
  * extended instead. */
-MUST_CHECK enum err scaffold_write(struct arena *arena, const char *template, const char *dir,
+[[nodiscard]] enum err scaffold_write(struct arena *arena, const char *template, const char *dir,
     const struct scaffold_value values[], struct diag *diag);
 
 /* Returns `text` as a quoted YAML scalar on one line. */

@@ -118,7 +118,7 @@ upstream_read(struct arena *arena, const struct exporter *proxy, struct value la
 			upstream.name = label_match(arena, labels, *l, &text);
 	}
 	name_end = text.len;
-	IGNORE_RESULT(label_match(arena, labels, proxy->hop_label, &text));
+	(void)label_match(arena, labels, proxy->hop_label, &text);
 	upstream.matchers = buf_move(arena, &text).p;
 	upstream.after = upstream.matchers + name_end;
 	if (upstream.name != NULL)

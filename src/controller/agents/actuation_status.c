@@ -41,7 +41,7 @@ get_or_add(struct agent_registry *registry, struct str key)
 	}
 	actuation = mem_zalloc(sizeof(*actuation));
 	actuation->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&registry->actuations, str_from(actuation->key, key.len), actuation));
+	(void)map_put(&registry->actuations, str_from(actuation->key, key.len), actuation);
 	return actuation;
 }
 
@@ -113,7 +113,7 @@ actuation_status_expire(struct agent_registry *registry, int64_t now_ns)
 
 		if (actuation->reported_ns >= old)
 			continue;
-		IGNORE_RESULT(map_delete(&registry->actuations, e->key));
+		(void)map_delete(&registry->actuations, e->key);
 		actuation_free(registry, actuation);
 	}
 }

@@ -13,7 +13,7 @@ struct cert_order {
 /* Signs the certificate signing request of an agent that the caller has
  * authenticated. Returns the certificate and the trusted CAs as PEM strings in
  * `arena`, or ERR_UNSUPPORTED if this member has no issuer. */
-MUST_CHECK enum err cert_issuer_sign(const struct runtime *rt, struct arena *arena,
+[[nodiscard]] enum err cert_issuer_sign(const struct runtime *rt, struct arena *arena,
     const struct cert_order *order, struct value *ret_certificate, struct value *ret_authorities,
     struct diag *diag);
 

@@ -20,7 +20,7 @@ struct conflict {
 static void
 conflict_delete(struct agent_registry *registry, struct conflict *conflict)
 {
-	IGNORE_RESULT(map_delete(&registry->conflicts, str_from_c(conflict->key)));
+	(void)map_delete(&registry->conflicts, str_from_c(conflict->key));
 	mem_free(conflict->key);
 	mem_free(conflict->text);
 	mem_free(conflict);
@@ -39,7 +39,7 @@ agent_conflict_set(struct agent_registry *registry, struct str region, struct st
 		conflict = mem_zalloc(sizeof(*conflict));
 		conflict->key = mem_strdup(buf_cstr(&key));
 		conflict->region_len = region.len;
-		IGNORE_RESULT(map_put(&registry->conflicts, str_from_c(conflict->key), conflict));
+		(void)map_put(&registry->conflicts, str_from_c(conflict->key), conflict);
 	}
 	buf_fini(&key);
 	if (conflict == NULL)
@@ -95,7 +95,7 @@ agent_conflicts_list(const struct agent_registry *registry, struct arena *arena)
 
 		if (n == NULL) {
 			n = arena_zalloc(arena, sizeof(*n));
-			IGNORE_RESULT(map_put(&counts, region, n));
+			(void)map_put(&counts, region, n);
 		}
 		if (!conflict->confirmed || ++*n > CONFLICTS_LISTED_MAX)
 			continue;

@@ -310,8 +310,8 @@ ingest_message(struct agent_server *server, const struct agent_peer *peer, struc
 		if (e != OK) {
 			struct value map = VALUE_UNDEF;
 
-			IGNORE_RESULT(wire_parse(arena, bytes, WIRE_CHANNEL_REPORT, &map,
-			    &message.body, NULL));
+			(void)wire_parse(arena, bytes, WIRE_CHANNEL_REPORT, &map,
+			    &message.body, NULL);
 			reject_report(server, peer, map, diag.text);
 			break;
 		}
@@ -347,7 +347,7 @@ backlog_push(struct agent_server *server, const struct agent_peer *peer, struct 
 	if (usage == NULL) {
 		usage = mem_zalloc(sizeof(*usage));
 		memcpy(usage->region, peer->region, sizeof(usage->region));
-		IGNORE_RESULT(map_put(&server->backlog_regions, str_from_c(usage->region), usage));
+		(void)map_put(&server->backlog_regions, str_from_c(usage->region), usage);
 	}
 	usage->bytes += size;
 	queued = mem_alloc(size);

@@ -158,8 +158,8 @@ load_lessee(struct lease_service *leases, struct str region, struct str id, stru
 	struct lessee *lessee;
 
 	if (replica_open_view(leases->replica, &view, NULL) == OK) {
-		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT, AGENT_KEY(region, id), arena, &row,
-		    NULL));
+		(void)state_get(view, STATE_TABLE_AGENT, AGENT_KEY(region, id), arena, &row,
+		    NULL);
 		state_view_close(view);
 	}
 	row_agent_read(row, &agent);
@@ -440,7 +440,7 @@ scan_count(struct scan *scan, struct str agent)
 
 	if (n == NULL) {
 		n = arena_zalloc(scan->arena, sizeof(*n));
-		IGNORE_RESULT(map_put(&scan->counts, scan_copy(scan, agent), n));
+		(void)map_put(&scan->counts, scan_copy(scan, agent), n);
 	}
 	(*n)++;
 }

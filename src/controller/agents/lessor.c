@@ -185,7 +185,7 @@ lessor_agent(struct lessor *lessor, struct str agent)
 		lessee = mem_zalloc(sizeof(*lessee));
 		lessee->key = mem_memdup0(agent.p, agent.len);
 		lessee->agent = region_key_name(str_from_c(lessee->key)).p;
-		IGNORE_RESULT(map_put(&lessor->lessees, str_from(lessee->key, agent.len), lessee));
+		(void)map_put(&lessor->lessees, str_from(lessee->key, agent.len), lessee);
 	}
 	arena_free(lessee->arena);
 	lessee->arena = arena_new();
@@ -457,7 +457,7 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 		lessee->key_bytes = 0;
 		if (lessee->last_seen_ns >= old_ns)
 			continue;
-		IGNORE_RESULT(map_delete(&lessor->lessees, e->key));
+		(void)map_delete(&lessor->lessees, e->key);
 		lessee_free(lessee);
 	}
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
@@ -492,8 +492,8 @@ lessor_grants(struct lessor *lessor, int64_t now_ns, struct lessor_grant grants[
 		if (lessee == NULL)
 			continue;
 		count_lease(lessee, target);
-		IGNORE_RESULT(snprintf(target->grantee, sizeof(target->grantee), "%s",
-		    lessee->agent));
+		(void)snprintf(target->grantee, sizeof(target->grantee), "%s",
+		    lessee->agent);
 		grants[n++] = (struct lessor_grant){ target, lessee,
 			WIRE_LEASE_GIVE_UP_MS + MIN(lessee->hook_ms, target->hook_ms) };
 	}
@@ -555,7 +555,7 @@ target_new(struct lessor *lessor, struct str key, int64_t now_ns)
 	target->agent = mem_memdup0("", 0);
 	target->confirmed_ns = now_ns;
 	target->expires_ns = target->former.expires_ns = INT64_MIN;
-	IGNORE_RESULT(map_put(&lessor->targets, str_from(target->key, key.len), target));
+	(void)map_put(&lessor->targets, str_from(target->key, key.len), target);
 	return target;
 }
 
@@ -631,7 +631,7 @@ lessor_scan_end(struct lessor *lessor, uint64_t number, uint64_t epoch,
 		mark_removed(lessor, target);
 		if (former_may_act(lessor, target, now_ns))
 			continue;
-		IGNORE_RESULT(map_delete(&lessor->targets, e->key));
+		(void)map_delete(&lessor->targets, e->key);
 		target_free(lessor, target);
 	}
 	lessor->scanned = number;

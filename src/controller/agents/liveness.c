@@ -32,8 +32,8 @@ liveness_touch(struct agent_registry *registry, struct str agent, int64_t now_ns
 			liveness_expire(registry, now_ns);
 		liveness = mem_zalloc(sizeof(*liveness));
 		liveness->agent = mem_memdup0(agent.p, agent.len);
-		IGNORE_RESULT(map_put(&registry->liveness, str_from(liveness->agent, agent.len),
-		    liveness));
+		(void)map_put(&registry->liveness, str_from(liveness->agent, agent.len),
+		    liveness);
 	}
 	if (liveness->reported_ns == 0 || liveness->left)
 		liveness->reported_ns = now_ns;
@@ -82,7 +82,7 @@ liveness_expire(struct agent_registry *registry, int64_t now_ns)
 		if (liveness->last_ns >= old && registry->liveness.n < LIVENESS_AGENTS_MAX)
 			continue;
 		clear_duplicate_id(registry, liveness);
-		IGNORE_RESULT(map_delete(&registry->liveness, e->key));
+		(void)map_delete(&registry->liveness, e->key);
 		buf_fini(&liveness->status);
 		mem_free(liveness->agent);
 		mem_free(liveness);
@@ -157,7 +157,7 @@ liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy, const
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(liveness->ignored, sizeof(liveness->ignored), fmt, ap));
+	(void)vsnprintf(liveness->ignored, sizeof(liveness->ignored), fmt, ap);
 	va_end(ap);
 	utf8_sanitize(liveness->ignored);
 	liveness->ignored_remedy = remedy;
@@ -308,8 +308,8 @@ liveness_count_by_region(const struct agent_registry *registry, unsigned within_
 
 		if (!liveness->left && liveness->epoch != 0 &&
 		    liveness_is_reporting(liveness, within_ms))
-			IGNORE_RESULT(map_put(&counts, region,
-			    (void *)((uintptr_t)map_get(&counts, region) + 1)));
+			(void)map_put(&counts, region,
+			    (void *)((uintptr_t)map_get(&counts, region) + 1));
 	}
 	for (size_t i = 0; (entry = map_next(&counts, &i)) != NULL;) {
 		struct value_pair pair = {

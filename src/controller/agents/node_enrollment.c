@@ -166,7 +166,7 @@ on_token_reviewed(void *owner)
 		http_response_init(&response);
 		if (!try_to_respond(nodes, attempt, &response))
 			continue;
-		IGNORE_RESULT(map_delete(&nodes->waiting, attempt->token));
+		(void)map_delete(&nodes->waiting, attempt->token);
 		http_deferred_complete(attempt->deferred, &response);
 		arena_free(attempt->arena);
 	}
@@ -191,7 +191,7 @@ start_attempt(struct node_enrollment *nodes, const struct http_request *http, co
 		return;
 	}
 	attempt->deferred = http_defer(http);
-	IGNORE_RESULT(map_put(&nodes->waiting, attempt->token, attempt));
+	(void)map_put(&nodes->waiting, attempt->token, attempt);
 }
 
 void

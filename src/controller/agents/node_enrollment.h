@@ -9,7 +9,7 @@ struct node_enrollment;
 
 /* Creates the service, which lives until the process exits. It requires the key
  * node-agents, and fails like k8s_client_new(). */
-MUST_CHECK enum err node_enrollment_new(const struct runtime *rt, struct replica *replica,
+[[nodiscard]] enum err node_enrollment_new(const struct runtime *rt, struct replica *replica,
     struct agent_registry *registry, struct node_enrollment **ret, struct diag *diag);
 
 /* Handles an HTTP request with a bearer token and a certificate signing request as its body. The

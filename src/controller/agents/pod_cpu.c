@@ -80,7 +80,7 @@ pod_cpu_update(struct agent_registry *registry, const struct wire_report *report
 		.received_ns = clock_mono_ns() };
 	encode_pods(report->pod_cpu, &node->pods);
 	registry->pod_cpu_bytes += node_bytes(node);
-	IGNORE_RESULT(map_put(&registry->pod_cpu, str_from_c(node->agent), node));
+	(void)map_put(&registry->pod_cpu, str_from_c(node->agent), node);
 	if (registry->pod_cpu_bytes > LIMIT_POD_CPU_BYTES) {
 		limit_reached(LIMIT_ID_POD_CPU_BYTES);
 		node_remove(registry, agent);

@@ -97,7 +97,7 @@ publish_heartbeats(struct agent_server *server, struct arena *arena, struct stat
 		struct str region = value_str(regions.items[i]);
 		char name[SP_FEED_NAME_SIZE];
 
-		IGNORE_RESULT(map_put(&existing, region, server));
+		(void)map_put(&existing, region, server);
 		if (!name_is_valid(NAME_ID, region))
 			continue;
 		e = sp_server_open_feed(server->sockets, region, diag);
@@ -218,7 +218,7 @@ handle_register(struct agent_request *call)
 	/* A node agent is no candidate for a lease, whatever it claims. */
 	if (node_identity_is_reserved(msg.agent))
 		msg.actuates = VALUE_UNDEF;
-	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
+	(void)liveness_touch(call->server->registry, call->agent, clock_mono_ns());
 	message.fields = wire_object(call->arena,
 	    WIRE_FIELDS(request, .cmd = value_string_c("agent register"),
 		.args = wire_object(call->arena,
@@ -324,7 +324,7 @@ handle_catch_up(struct agent_request *call)
 
 	job->call = call;
 	wire_catch_up_read(call->message.fields, &job->msg);
-	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
+	(void)liveness_touch(call->server->registry, call->agent, clock_mono_ns());
 	if (!agent_server_has_cluster_id(call->server))
 		e = err_set(&diag, ERR_NOLEADER,
 		    "this controller is joining a cluster and has no state yet");
@@ -439,8 +439,8 @@ add_fetchable(void *data, struct value row, struct arena *arena)
 
 	row_document_read(row, &document);
 	if (!map_has(&server->fetchable, fetchable_key(arena, scan->region, document.sha256)))
-		IGNORE_RESULT(map_put(&server->fetchable,
-		    fetchable_key(server->fetchable_keys, scan->region, document.sha256), NULL));
+		(void)map_put(&server->fetchable,
+		    fetchable_key(server->fetchable_keys, scan->region, document.sha256), NULL);
 }
 
 /* Authorizes a download: the blob must be a bundle or document of "*", of the agent's region, or of
@@ -542,8 +542,8 @@ handle_ack(struct agent_request *call)
 	    msg.revision :
 	    0;
 	liveness->refused = msg.rejected_revision;
-	IGNORE_RESULT(snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
-	    STR_ARG(msg.reason)));
+	(void)snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
+	    STR_ARG(msg.reason));
 	if (liveness->refused != 0)
 		log_warn("agent rejected a revision: agent=" STR_FMT " revision=%llu error=%s",
 		    STR_ARG(call->agent), (unsigned long long)liveness->refused, liveness->reason);
@@ -594,7 +594,7 @@ find_region(const struct agent_request *call, struct str id)
 	struct row_agent agent;
 
 	if (replica_open_view(call->server->replica, &view, NULL) == OK) {
-		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT, id, call->arena, &row, NULL));
+		(void)state_get(view, STATE_TABLE_AGENT, id, call->arena, &row, NULL);
 		state_view_close(view);
 	}
 	row_agent_read(row, &agent);

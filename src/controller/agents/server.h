@@ -15,7 +15,7 @@ struct agent_server;
 
 /* Listens on the agent address and subscribes to the replica. The
  * server lives until the process exits. */
-MUST_CHECK enum err agent_server_open(const struct runtime *rt, struct replica *replica,
+[[nodiscard]] enum err agent_server_open(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct windows *windows, struct agent_registry *registry,
     struct agent_server **ret, struct diag *diag);
 

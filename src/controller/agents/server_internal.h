@@ -87,7 +87,7 @@ struct agent_peer agent_peer_from(const struct pki_identity *identity);
 
 /* Returns ERR_DENIED if the message names an agent or region other than the
  * certificate's. */
-MUST_CHECK enum err agent_peer_check(const struct agent_peer *peer, struct value fields,
+[[nodiscard]] enum err agent_peer_check(const struct agent_peer *peer, struct value fields,
     struct diag *diag);
 
 /* Initializes the report backlog. */

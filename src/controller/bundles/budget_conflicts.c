@@ -65,9 +65,9 @@ divide(const struct budget_edit *edit, const struct budget_claim *claim,
 	struct budget_division division = { .arena = arena };
 
 	for (size_t i = 0; i < peers->list.n; i++)
-		IGNORE_RESULT(budget_division_add(&division, peers->list.items[i].key,
-		    &peers->list.items[i].claim));
-	IGNORE_RESULT(budget_division_add(&division, edit->key, claim));
+		(void)budget_division_add(&division, peers->list.items[i].key,
+		    &peers->list.items[i].claim);
+	(void)budget_division_add(&division, edit->key, claim);
 	budget_division_run(&division);
 	return division;
 }

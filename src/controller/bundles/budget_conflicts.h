@@ -33,7 +33,7 @@ struct budget_edit {
 
 /* Reads, into `arena`, the targets of the namespace or the region `scope` that may be in a budget,
  * except for `key`. */
-MUST_CHECK enum err budget_peers_read(struct state_view *view, struct scope scope, struct str key,
+[[nodiscard]] enum err budget_peers_read(struct state_view *view, struct scope scope, struct str key,
     struct arena *arena, struct budget_peers *ret, struct diag *diag);
 
 /* Returns `claim` as it is under an override to `replicas`, in `arena`. */

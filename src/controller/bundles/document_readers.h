@@ -26,6 +26,6 @@ struct document_readers { /* Those of other scopes than the document's own. */
 };
 
 /* Finds the readers of `document`, in `arena`. Blocks; call on a worker without an open view. */
-MUST_CHECK enum err document_readers_find(const struct replica *replica,
+[[nodiscard]] enum err document_readers_find(const struct replica *replica,
     const struct catalog_document *document, struct arena *arena, struct document_readers *ret,
     struct diag *diag);

@@ -176,8 +176,8 @@ read_peaks(const struct submission *submission)
 	struct state_view *view;
 
 	if (replica_open_view(submission->service->replica, &view, NULL) == OK) {
-		IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_DATA_HISTORY, SCOPE_OF(*d),
-		    d->path, submission->arena, &row, NULL));
+		(void)state_get_in_scope(view, STATE_TABLE_DATA_HISTORY, SCOPE_OF(*d),
+		    d->path, submission->arena, &row, NULL);
 		state_view_close(view);
 	}
 	data_history_read(row, &history);
@@ -420,7 +420,7 @@ document_submit(struct bundle_service *service, const struct document *document,
 	if (document->undecided != NULL)
 		d->undecided = arena_strdup(arena, document->undecided);
 	document_args_read(d->request == NULL ? VALUE_UNDEF : d->request->args, &submission->args);
-	IGNORE_RESULT(prometheus_latest(service->prometheus, arena, &submission->queried));
+	(void)prometheus_latest(service->prometheus, arena, &submission->queried);
 	if (bundle_service_submit(service, SCOPE_OF(*d), validate_job, on_validated, submission) ==
 	    OK)
 		return OK;

@@ -309,7 +309,7 @@ load_bundle(struct dry_run_ctx *ctx, struct state_view *view, struct str sha256,
 
 	if (bundle == NULL) {
 		bundle = arena_zalloc(ctx->arena, sizeof(*bundle));
-		IGNORE_RESULT(map_put(&ctx->bundles, sha256, bundle));
+		(void)map_put(&ctx->bundles, sha256, bundle);
 		e = stored_bundle_read(view, VIEW_KEEP, sha256, ctx->arena, bundle, diag);
 	}
 	*ret = bundle;

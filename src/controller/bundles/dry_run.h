@@ -71,7 +71,7 @@ struct rollout_bundles { /* All zeros is empty. */
 /* Appends, in `arena`, the version that each rollout of a scope that overlaps `scope` may put in
  * control at any moment: its candidate, or its baseline during the watch. A baseline has no digest
  * if the scope had no bundle. */
-MUST_CHECK enum err rollout_bundles_read(struct state_view *view, struct scope scope,
+[[nodiscard]] enum err rollout_bundles_read(struct state_view *view, struct scope scope,
     struct arena *arena, struct rollout_bundles *rollouts, struct diag *diag);
 
 /* Returns true if `scope` or an outer one has a bundle. Cheap enough for the event loop. */

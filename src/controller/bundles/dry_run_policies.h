@@ -21,12 +21,12 @@ struct dry_run_policies { /* Initialize only `arena`. */
 };
 
 /* Reads the catalogs and the rollouts of the scopes that overlap `scope`. */
-MUST_CHECK enum err dry_run_policies_read(struct dry_run_policies *policies,
+[[nodiscard]] enum err dry_run_policies_read(struct dry_run_policies *policies,
     const struct dry_run_options *options, struct state_view *view, struct scope scope,
     struct diag *diag);
 
 /* Reads the bundles and documents that the objects of `scope` need. */
-MUST_CHECK enum err dry_run_policies_read_blobs(struct dry_run_policies *policies,
+[[nodiscard]] enum err dry_run_policies_read_blobs(struct dry_run_policies *policies,
     struct state_view *view, struct scope scope, struct diag *diag);
 
 /* Compiles the layers of `scope` and of the scopes outer to it. `rollout` is one of the rollouts,

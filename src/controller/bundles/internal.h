@@ -18,7 +18,7 @@ extern const struct rpc_command push_commands[], document_commands[];
 /* Queues a slow job of `scope`, such as a validation. The jobs of a scope run one at a time, and
  * scopes take turns. Namespaces have workers of their own, so no number of them delays a region or
  * "*". Returns ERR_BUSY if the scope has filled its share of the queue. */
-MUST_CHECK enum err bundle_service_submit(struct bundle_service *service, struct scope scope,
+[[nodiscard]] enum err bundle_service_submit(struct bundle_service *service, struct scope scope,
     net_fn *run, net_fn *done, void *data);
 
 /* Validates and commits the archive in request->body, and responds.
@@ -50,5 +50,5 @@ struct document {
 /* Validates a document against the bundle of its own scope, and
  * commits it as active or held, unless it is unchanged. Call on the leader. Copies
  * `document`. If the result is OK, `done` is called once; the only error is ERR_BUSY. */
-MUST_CHECK enum err document_submit(struct bundle_service *service, const struct document *document,
+[[nodiscard]] enum err document_submit(struct bundle_service *service, const struct document *document,
     document_done_fn *done, void *data);

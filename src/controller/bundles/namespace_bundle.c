@@ -77,7 +77,7 @@ struct package_search {
 static void
 mark_used(struct package_search *search, const char *package)
 {
-	IGNORE_RESULT(map_put(&search->used, str_from_c(package), search));
+	(void)map_put(&search->used, str_from_c(package), search);
 }
 
 static bool
@@ -104,8 +104,8 @@ find_used_packages(struct package_search *search, const struct rego_policy *rego
 		const struct ast_body *body = &rego_policy_rule_ast(rego, i)->body;
 		char *package = arena_strdup(arena, rego_policy_rule(rego, i).package);
 
-		IGNORE_RESULT(map_put(&search->owners,
-		    str_from(arena_memdup(arena, &body, sizeof(body)), sizeof(body)), package));
+		(void)map_put(&search->owners,
+		    str_from(arena_memdup(arena, &body, sizeof(body)), sizeof(body)), package);
 		if (is_root(package))
 			mark_used(search, package);
 	}

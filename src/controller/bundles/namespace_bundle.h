@@ -21,15 +21,15 @@ enum {
 
 /* Checks the size of an archive and of its files, without parsing any. Returns ERR_LIMIT, or fails
  * like bundle_read_archive(). */
-MUST_CHECK enum err namespace_bundle_check_archive(struct str archive, struct diag *diag);
+[[nodiscard]] enum err namespace_bundle_check_archive(struct str archive, struct diag *diag);
 
 /* Checks what is known before compiling. Returns ERR_LIMIT for too much Rego, and ERR_REFUSED for
  * entry points in the manifest. */
-MUST_CHECK enum err namespace_bundle_check_sources(const struct bundle *bundle, struct diag *diag);
+[[nodiscard]] enum err namespace_bundle_check_sources(const struct bundle *bundle, struct diag *diag);
 
 /* Checks `rego`, the bundle's policies without its tests. Returns ERR_LIMIT for too many
  * definitions, and ERR_REFUSED for an entry point or a package that no rule uses. */
-MUST_CHECK enum err namespace_bundle_check_packages(const struct bundle *bundle,
+[[nodiscard]] enum err namespace_bundle_check_packages(const struct bundle *bundle,
     const struct rego_policy *rego, struct diag *diag);
 
 /* Returns a hint in `arena` if a rule reads a document that `external`, its data.external, lacks.

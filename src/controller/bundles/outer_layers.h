@@ -6,7 +6,7 @@
 
 /* Appends the catalog's bundles of the scopes outer to `scope`, and the documents that they read.
  * Appends nothing if there is no such bundle. Returns the error of `reader`. */
-MUST_CHECK enum err outer_layers_pack(const struct catalog *catalog, struct scope scope,
+[[nodiscard]] enum err outer_layers_pack(const struct catalog *catalog, struct scope scope,
     struct blob_reader reader, struct buf *out, struct diag *diag);
 
 /* Compiles the result of outer_layers_pack(). Returns NULL if it is empty. The caller frees the

@@ -176,7 +176,7 @@ record_status(const struct source *source, const char *error)
 	if (!read_row(source, arena, &row))
 		goto out;
 	if (error != NULL)
-		IGNORE_RESULT(snprintf(line, sizeof(line), "%s", error));
+		(void)snprintf(line, sizeof(line), "%s", error);
 	utf8_sanitize(line);
 	if (str_eq_c(row.error.text, line))
 		goto out;
@@ -491,8 +491,8 @@ on_response(void *owner, const struct http_reply *reply)
 		source->n_failed = 0;
 		finish_unchanged(source);
 	} else if (reply->status != 200) {
-		IGNORE_RESULT(snprintf(error, sizeof(error), "the server returned HTTP status %u",
-		    reply->status));
+		(void)snprintf(error, sizeof(error), "the server returned HTTP status %u",
+		    reply->status);
 		fail_with_backoff(source, error);
 	} else {
 		buf_add_str(&source->body, reply->body);
@@ -554,7 +554,7 @@ load_acquire(struct source_poller *poller, struct str scope)
 	if (load == NULL) {
 		load = mem_zalloc(sizeof(*load));
 		load->name = mem_memdup0(scope.p, scope.len);
-		IGNORE_RESULT(map_put(&poller->loads, str_from_c(load->name), load));
+		(void)map_put(&poller->loads, str_from_c(load->name), load);
 	}
 	load->n_sources++;
 	return load;
@@ -565,7 +565,7 @@ load_release(struct source_poller *poller, struct scope_load *load)
 {
 	if (--load->n_sources != 0)
 		return;
-	IGNORE_RESULT(map_delete(&poller->loads, str_from_c(load->name)));
+	(void)map_delete(&poller->loads, str_from_c(load->name));
 	mem_free(load->name);
 	mem_free(load);
 }
@@ -590,7 +590,7 @@ source_new(struct source_poller *poller, const struct source_kind *kind, const c
 	    arena_printf(arena, "%s%s" STR_FMT, source->load->name,
 		is_of_namespace(source) ? ":" : "/", STR_ARG(source->path));
 	source->label = mem_memdup0(label, strlen(label));
-	IGNORE_RESULT(map_put(&poller->sources, str_from_c(source->key), source));
+	(void)map_put(&poller->sources, str_from_c(source->key), source);
 	return source;
 }
 
@@ -654,7 +654,7 @@ remove_deleted(struct source_poller *poller)
 			source->present = false;
 			continue;
 		}
-		IGNORE_RESULT(map_delete(&poller->sources, entry->key));
+		(void)map_delete(&poller->sources, entry->key);
 		metric_remove_by_label(poller->rt->metrics, source->kind->pulls, source->label);
 		metric_remove_by_label(poller->rt->metrics, source->kind->pulled_at, source->label);
 		verdict_clear(&source->verdict);
@@ -738,7 +738,7 @@ count_held_changes(const struct source_poller *poller, struct arena *arena)
 
 	if (replica_open_view(poller->replica, &view, NULL) != OK)
 		return;
-	IGNORE_RESULT(state_held_changes(view, arena, &rows, NULL));
+	(void)state_held_changes(view, arena, &rows, NULL);
 	state_view_close(view);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_document row;

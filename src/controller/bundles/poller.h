@@ -16,5 +16,5 @@ void source_poller_stop(struct source_poller *poller);
 
 /* Lists the failing bundle sources that the caller may see, with scope, URL
  * and reason, in the request's arena. */
-MUST_CHECK enum err source_list_failures(struct request *request, struct state_view *view,
+[[nodiscard]] enum err source_list_failures(struct request *request, struct state_view *view,
     struct value *ret, struct diag *diag);

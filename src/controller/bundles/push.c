@@ -173,8 +173,8 @@ read_bundle(struct push *push, struct arena *arena, struct bundle *bundle, struc
 		    bundle, &push->proof, diag);
 	len = strlen(diag->text);
 	if (e == ERR_REFUSED && push->lacks_folder)
-		IGNORE_RESULT(snprintf(diag->text + len, sizeof(diag->text) - len,
-		    "; if this is a Git host's archive, state the bundle's folder with --folder"));
+		(void)snprintf(diag->text + len, sizeof(diag->text) - len,
+		    "; if this is a Git host's archive, state the bundle's folder with --folder");
 	return e;
 }
 
@@ -260,8 +260,8 @@ find_repeated_delivery(const struct push *push)
 
 	if (!is_from_source(push) || replica_open_view(request->replica, &view, NULL) != OK)
 		return STR("");
-	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_PULL, push->scope, STR(""),
-	    request->arena, &row, NULL));
+	(void)state_get_in_scope(view, STATE_TABLE_PULL, push->scope, STR(""),
+	    request->arena, &row, NULL);
 	row_document_read(row, &last);
 	repeats = last.sha256.len != 0 && str_eq(last.from, push->args.from) &&
 	    state_bundle_read(view, last.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, NULL) == OK;
@@ -587,7 +587,7 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 	push->bytes = request->body;
 	push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;
-	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena, &push->queried));
+	(void)prometheus_latest(service->prometheus, request->arena, &push->queried);
 	validation_init(&push->validation);
 	request->data = push;
 	request->data_free = push_free;
@@ -637,8 +637,8 @@ bundle_note_source(struct request *request)
 
 	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_PULL, scope, STR(""), request->arena,
-	    &row, NULL));
+	(void)state_get_in_scope(view, STATE_TABLE_PULL, scope, STR(""), request->arena,
+	    &row, NULL);
 	row_document_read(row, &pull);
 	if (pull.source.known) {
 		request->note = arena_printf(request->arena,

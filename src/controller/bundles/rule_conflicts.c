@@ -233,7 +233,7 @@ find_spec_conflict(const struct conflict_check *check)
 
 	row_target_spec_read(check->change->spec, &spec);
 	conflict = find_conflict_at(check, &spec, 0);
-	IGNORE_RESULT(setting_layer_new(ROW_TARGET, spec.settings, &layer, NULL));
+	(void)setting_layer_new(ROW_TARGET, spec.settings, &layer, NULL);
 	scale_settings_init(&settings);
 	scale_settings_apply(&settings, layer);
 	for (size_t i = 0; conflict == NULL && i < settings.schedule.n; i++) {

@@ -22,15 +22,15 @@ struct signature_proof {
 bool signature_is_required(struct state_view *view, struct scope scope, struct scope *ret_signer);
 
 /* Reads an archive for `scope` into `arena`, and verifies its signature. */
-MUST_CHECK enum err signature_read_bundle(const struct replica *replica, struct scope scope,
+[[nodiscard]] enum err signature_read_bundle(const struct replica *replica, struct scope scope,
     struct str archive, struct arena *arena, struct bundle *ret, struct signature_proof *proof,
     struct diag *diag);
 
 /* Verifies that the stored bundle `sha256` may become that of `scope`. `proof` may be NULL. */
-MUST_CHECK enum err signature_check_stored(struct state_view *view, struct scope scope,
+[[nodiscard]] enum err signature_check_stored(struct state_view *view, struct scope scope,
     struct str sha256, struct signature_proof *proof, struct diag *diag);
 
 /* Checks that the keys are unchanged and the signature has not expired since a
  * verification. Call it directly before the proposal. */
-MUST_CHECK enum err signature_confirm(const struct replica *replica, struct scope scope,
+[[nodiscard]] enum err signature_confirm(const struct replica *replica, struct scope scope,
     const struct signature_proof *proof, struct diag *diag);

@@ -126,7 +126,7 @@ read_settings(const struct row_target_spec *spec, struct scale_settings *ret)
 {
 	struct setting_layer *layer = NULL;
 
-	IGNORE_RESULT(setting_layer_new(ROW_TARGET, spec->settings, &layer, NULL));
+	(void)setting_layer_new(ROW_TARGET, spec->settings, &layer, NULL);
 	scale_settings_init(ret);
 	scale_settings_apply(ret, layer);
 	return layer;
@@ -328,9 +328,9 @@ refuse_conflict(struct edit *edit)
 		request_fail(request, ERR_BUSY, "cannot check the rules of %s: " STR_FMT,
 		    scope_describe(request->arena, edit->binding), STR_ARG(reason));
 	} else if (edit->command == STATE_OVERRIDE_TARGET) {
-		IGNORE_RESULT(err_set(&diag, ERR_DENIED,
+		(void)err_set(&diag, ERR_DENIED,
 		    "this requires the role operator in %s, because " STR_FMT, owner,
-		    STR_ARG(reason)));
+		    STR_ARG(reason));
 		request_fail_diag(request, &diag);
 	} else if (rbac_outermost_level(request) < level) {
 		request_fail_text(request, ERR_HELD,
@@ -416,8 +416,8 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 		.scope = scope_parse(request->routing.key),
 		.spec = &edit->change,
 		.request = request };
-	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
-	    &edit->options.queried));
+	(void)prometheus_latest(service->prometheus, request->arena,
+	    &edit->options.queried);
 	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), job, finish_edit,
 		edit) != OK)
 		request_fail(request, ERR_BUSY,
@@ -575,7 +575,7 @@ override_admit(struct bundle_service *service, struct request *request, struct v
 	*edit = (struct edit){ .request = request,
 		.command = STATE_OVERRIDE_TARGET,
 		.args = with_author_level(request, args) };
-	IGNORE_RESULT(state_get(view, STATE_TABLE_TARGET, key, arena, &edit->row, NULL));
+	(void)state_get(view, STATE_TABLE_TARGET, key, arena, &edit->row, NULL);
 	row_target_read(edit->row, &edit->target);
 	edit->size = (struct size_change){ .key = key,
 		.row = edit->row,

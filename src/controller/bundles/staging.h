@@ -28,11 +28,11 @@ struct staging_plan {
 
 /* Fills `plan`, which must be zeroed. Returns ERR_REFUSED if the request would get
  * around staging, or ERR_INVAL for invalid overrides. */
-MUST_CHECK enum err staging_plan_make(struct state_view *view,
+[[nodiscard]] enum err staging_plan_make(struct state_view *view,
     const struct staging_request *request, struct staging_plan *plan, struct diag *diag);
 
 /* Gets the setting of a region or of "*": its rules, false if staging is off, or undefined. */
-MUST_CHECK enum err staging_setting(struct state_view *view, struct str region, struct arena *arena,
+[[nodiscard]] enum err staging_setting(struct state_view *view, struct str region, struct arena *arena,
     struct value *ret, struct diag *diag);
 
 /* Returns true if the scope contains a target or a circuit on which to compare versions. */
@@ -40,5 +40,5 @@ bool staging_has_objects(struct state_view *view, struct scope scope, struct are
 
 /* Returns ERR_REFUSED if the scope itself requires staging, so that its active bundle must not be
  * deleted. A namespace may always delete its bundle. */
-MUST_CHECK enum err staging_check_delete(struct state_view *view, struct scope scope,
+[[nodiscard]] enum err staging_check_delete(struct state_view *view, struct scope scope,
     struct arena *arena, struct diag *diag);

@@ -374,7 +374,7 @@ check_tests(struct validation *validation, struct arena *arena, const struct bun
 		return;
 	}
 	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit, &tester, &errors) != OK) {
-		IGNORE_RESULT(fail_with_errors(validation, "invalid entry point: ", &errors));
+		(void)fail_with_errors(validation, "invalid entry point: ", &errors);
 		return;
 	}
 	if (run_tests(validation, &suite, tester, failures) < suite.cases.n) {

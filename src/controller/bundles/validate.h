@@ -39,7 +39,7 @@ void validation_fail_diag(struct validation *validation, const struct diag *diag
  * bundles and their documents, so `reader` is not needed afterward. Every caller in a cluster needs
  * this, also for a changed document: a test may pass only under the outer layers, and a namespace
  * has tighter limits. Returns the error of `reader`. */
-MUST_CHECK enum err validation_set_scope(struct validation *validation, struct scope scope,
+[[nodiscard]] enum err validation_set_scope(struct validation *validation, struct scope scope,
     const struct catalog *catalog, struct blob_reader reader, struct diag *diag);
 
 /* Checks that the bundle compiles, stays within its roots, has an entry point

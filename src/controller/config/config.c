@@ -332,7 +332,7 @@ parse_peer(const char *text, struct cluster_peer *peer, struct diag *diag)
 	    strlen(equals + 1) >= sizeof(peer->address))
 		return err_set(diag, ERR_INVAL, "peers: %s is not ID=HOST:PORT", text);
 	peer->id = id;
-	IGNORE_RESULT(snprintf(peer->address, sizeof(peer->address), "%s", equals + 1));
+	(void)snprintf(peer->address, sizeof(peer->address), "%s", equals + 1);
 	return OK;
 }
 
@@ -375,7 +375,7 @@ check_prometheus(struct controller_config *config, struct diag *diag)
 		struct str name = str_take_until(&entry, " ");
 		char key[64];
 
-		IGNORE_RESULT(snprintf(key, sizeof(key), "prometheus-servers: entry %zu", i + 1));
+		(void)snprintf(key, sizeof(key), "prometheus-servers: entry %zu", i + 1);
 		if (prometheus_servers_add(&config->prometheus, key, name, entry, diag) != OK)
 			return ERR_INVAL;
 	}

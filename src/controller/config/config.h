@@ -81,10 +81,10 @@ extern const struct config_program controller_program;
 
 /* Validates what the key table cannot express, and fills in the derived
  * fields and the defaults of --dev. Returns ERR_INVAL with the name of the key. */
-MUST_CHECK enum err controller_config_check(struct controller_config *config, struct diag *diag);
+[[nodiscard]] enum err controller_config_check(struct controller_config *config, struct diag *diag);
 /* Returns true if resource-agents lists `agent`, which is REGION/ID. */
 bool controller_config_has_resource_agent(const struct controller_config *config, struct str agent);
 /* Chooses the data directory of --dev, and names the cluster after it. A temporary one
  * is created. */
-MUST_CHECK enum err controller_config_dev(struct arena *arena, struct controller_config *config,
+[[nodiscard]] enum err controller_config_dev(struct arena *arena, struct controller_config *config,
     struct diag *diag);

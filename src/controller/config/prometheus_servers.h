@@ -23,12 +23,12 @@ struct prometheus_servers {
 
 /* Appends a server, after checking its description and that its credentials can be read. Returns
  * ERR_INVAL with a message that begins with `key`. */
-MUST_CHECK enum err prometheus_servers_add(struct prometheus_servers *servers, const char *key,
+[[nodiscard]] enum err prometheus_servers_add(struct prometheus_servers *servers, const char *key,
     struct str name, struct str description, struct diag *diag);
 
 /* Finds the first server called `name` (empty for "default") that the target `key`
  * may use. Returns ERR_NOTFOUND, with a message for the target's author. */
-MUST_CHECK enum err prometheus_servers_find(const struct prometheus_servers *servers,
+[[nodiscard]] enum err prometheus_servers_find(const struct prometheus_servers *servers,
     struct str name, struct str key, const struct prometheus_server **ret, struct diag *diag);
 
 /* Returns a deep copy in `arena`, which stays valid across a configuration reload. */

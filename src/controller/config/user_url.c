@@ -49,7 +49,7 @@ check_servers(struct rules rules, unsigned flags, struct diag *diag)
 		struct str entry = str_from_c(rules.servers->items[i]);
 		char key[64];
 
-		IGNORE_RESULT(snprintf(key, sizeof(key), "%s: entry %zu", rules.key, i + 1));
+		(void)snprintf(key, sizeof(key), "%s: entry %zu", rules.key, i + 1);
 		if (http_service_check(key, entry, rules.flags | flags, diag) != OK)
 			return ERR_INVAL;
 		for (struct str rest = http_service_option(entry, "allow"); rest.len != 0;) {

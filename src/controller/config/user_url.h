@@ -16,15 +16,15 @@ struct user_url {
 };
 
 /* Validates pull-servers and notify-servers with http_service_check() and the further `flags`. */
-MUST_CHECK enum err user_url_check_servers(const struct controller_config *config, unsigned flags,
+[[nodiscard]] enum err user_url_check_servers(const struct controller_config *config, unsigned flags,
     struct diag *diag);
 
 /* Returns ERR_DENIED for a URL that is known to be forbidden without connecting to it. */
-MUST_CHECK enum err user_url_admit(const struct controller_config *config,
+[[nodiscard]] enum err user_url_admit(const struct controller_config *config,
     const struct user_url *url, struct arena *arena, struct diag *diag);
 
 /* Sets the `url`, `allowlist` and `access` of a request, in `arena`. Fails like
  * http_service_load(), or with ERR_DENIED for a path that may lead out of its entry's prefix. */
-MUST_CHECK enum err user_url_prepare(const struct controller_config *config,
+[[nodiscard]] enum err user_url_prepare(const struct controller_config *config,
     const struct user_url *url, struct arena *arena, struct http_call_options *request,
     struct diag *diag);

@@ -96,5 +96,5 @@ time_value(int64_t s)
 
 /* Reads timeline annotations, newest first, from the audit rows numbered
  * `first` and later. Sets `*ret_next` to the number of the next audit row. */
-MUST_CHECK enum err timeline_annotations_read(struct region_filter *filter, struct arena *arena,
+[[nodiscard]] enum err timeline_annotations_read(struct region_filter *filter, struct arena *arena,
     uint64_t first, struct value *ret, uint64_t *ret_next, struct diag *diag);

@@ -54,7 +54,7 @@ add_version(void *data, struct value row, struct arena *scratch)
 	bundles = map_get(&inventory->scopes, name);
 	if (bundles == NULL) {
 		bundles = arena_zalloc(arena, sizeof(*bundles));
-		IGNORE_RESULT(map_put(&inventory->scopes, str_copy(arena, name), bundles));
+		(void)map_put(&inventory->scopes, str_copy(arena, name), bundles);
 	}
 	avec_push(arena, &bundles->versions, value_copy(arena, version_value(scratch, row)));
 }
@@ -239,8 +239,8 @@ get_details(struct agents_job *agents, struct str key)
 
 	if (details == NULL) {
 		details = arena_zalloc(arena, sizeof(*details));
-		IGNORE_RESULT(map_put(&agents->details,
-		    str_from(arena_strndup(arena, key.p, key.len), key.len), details));
+		(void)map_put(&agents->details,
+		    str_from(arena_strndup(arena, key.p, key.len), key.len), details);
 	}
 	return details;
 }

@@ -80,7 +80,7 @@ rebuild(struct cache_entry *entry, struct response_ctx *ctx, response_build_fn *
 	entry->arena = ctx->arena = arena_new();
 	entry->built_ns = 0;
 	/* The scan labels the objects in the status cache. */
-	IGNORE_RESULT(health_problems(ctx->dashboard->health).n);
+	(void)health_problems(ctx->dashboard->health);
 	status_cache_set_visibility(ctx->dashboard->status_cache, region_filter_allows,
 	    &ctx->filter);
 	e = build(ctx, &entry->value, diag);

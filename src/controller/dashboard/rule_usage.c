@@ -163,7 +163,7 @@ index_layers(struct usage_job *job)
 		struct layer_usage *layer = &job->layers.items[i];
 		const struct rule_set *set = policy_rule_set(layer->policy);
 
-		IGNORE_RESULT(map_put(&job->layers_by_name, str_from_c(layer->name), layer));
+		(void)map_put(&job->layers_by_name, str_from_c(layer->name), layer);
 		for (size_t k = 0; k < set->rules.n; k++) {
 			const struct rule *rule = &set->rules.items[k];
 			struct rule_usage usage = { .rule = rule,
@@ -172,8 +172,8 @@ index_layers(struct usage_job *job)
 			avec_push(job->request->arena, &layer->rules, usage);
 		}
 		for (size_t k = 0; k < layer->rules.n; k++)
-			IGNORE_RESULT(map_put(&layer->rules_by_id,
-			    id_key(&layer->rules.items[k].id), &layer->rules.items[k]));
+			(void)map_put(&layer->rules_by_id,
+			    id_key(&layer->rules.items[k].id), &layer->rules.items[k]);
 		n_rules += set->rules.n;
 		n_compiled += layer->policy != NULL;
 	}

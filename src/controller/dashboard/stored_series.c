@@ -233,8 +233,8 @@ add_blocks(struct stored_job *job, struct str records, int64_t to_s)
 	    metric_block_peek(records, &size, &span, NULL) == OK && size <= records.len) {
 		if (span.start_s < to_s &&
 		    span.known_s * 100 >= span.width_s * WINDOW_COMPLETE_PERCENT)
-			IGNORE_RESULT(metric_block_visit(str_from(records.p, size), on_block_series,
-			    job, NULL));
+			(void)metric_block_visit(str_from(records.p, size), on_block_series,
+			    job, NULL);
 		records = str_from(records.p + size, records.len - size);
 	}
 	return span.start_s < to_s + BLOCK_DISORDER_S;
@@ -430,7 +430,7 @@ stored_series_restore_circuits(struct request *request, const struct status_obje
 	for (size_t i = 0; i < n; i++)
 		if (objects[i]->kind == ROW_CIRCUIT && !objects[i]->restored)
 			job_add(job, objects[i], STR(""));
-	IGNORE_RESULT(job_submit(job, request));
+	(void)job_submit(job, request);
 }
 
 void

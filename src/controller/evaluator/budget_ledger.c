@@ -210,7 +210,7 @@ run_division(const struct budget_ledger *ledger, const struct ledger_job *job)
 		const struct entry *entry = item->data;
 
 		if (entry->fresh == NULL)
-			IGNORE_RESULT(budget_division_add(&division, entry->key, &entry->claim));
+			(void)budget_division_add(&division, entry->key, &entry->claim);
 	}
 	budget_division_run(&division);
 }

@@ -36,7 +36,7 @@ struct row_allowance budget_ledger_visit(struct budget_ledger *ledger, struct st
 
 /* Divides the budgets, and sets the members in the job's claims. A tick's claims replace those in
  * the ledger. Returns the errors of reading the state. */
-MUST_CHECK enum err budget_ledger_divide(struct budget_ledger *ledger, const struct ledger_job *job,
+[[nodiscard]] enum err budget_ledger_divide(struct budget_ledger *ledger, const struct ledger_job *job,
     struct diag *diag);
 
 /* Frees the entries, and leaves the ledger empty. */

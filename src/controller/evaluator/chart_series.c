@@ -335,7 +335,7 @@ number_value(struct arena *arena, float number)
 		return VALUE_NIL;
 	if (number == 0)
 		return value_int(0);
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%.3g", (double)number));
+	(void)snprintf(text, sizeof(text), "%.3g", (double)number);
 	return fabsf(number) >= 100 ? value_int(llround(strtod(text, NULL))) :
 				      value_number_from_double(arena, strtod(text, NULL));
 }

@@ -43,7 +43,7 @@ update_hash(struct checkpointer *checkpointer, struct str name, struct value v)
 	if (last == NULL) {
 		last = mem_zalloc(sizeof(*last) + name.len + 1);
 		memcpy(last->name, name.p, name.len);
-		IGNORE_RESULT(map_put(&checkpointer->hashes, str_from(last->name, name.len), last));
+		(void)map_put(&checkpointer->hashes, str_from(last->name, name.len), last);
 	}
 	last->sum = sum;
 	return true;

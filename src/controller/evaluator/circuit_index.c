@@ -23,7 +23,7 @@ circuit_index_add(struct circuit_index *index, struct str key)
 	if (entry == NULL) {
 		entry = mem_zalloc(sizeof(*entry) + key.len + 1);
 		entry->key = str_from(memcpy(entry + 1, key.p, key.len), key.len);
-		IGNORE_RESULT(map_put(&index->by_key, entry->key, entry));
+		(void)map_put(&index->by_key, entry->key, entry);
 	}
 	entry->scan = index->n_scans;
 	vec_push(&index->sorted, entry);

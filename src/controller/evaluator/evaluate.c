@@ -101,8 +101,8 @@ read_intervals(struct tick_job *job, struct str key)
 	int64_t end_s = job->tick_ns / NS_PER_S / CHART_FINE_S * CHART_FINE_S;
 
 	for (size_t i = 0; i < STATUS_INTERVALS && end_s > 0; i++, end_s -= CHART_FINE_S)
-		IGNORE_RESULT(window_store_sums(windows_store(job->evaluator->windows), key,
-		    CHART_FINE_S, end_s, &sums[i]));
+		(void)window_store_sums(windows_store(job->evaluator->windows), key,
+		    CHART_FINE_S, end_s, &sums[i]);
 	return sums;
 }
 
@@ -327,7 +327,7 @@ expire_stops(struct tick_job *job, struct state_view *view)
 {
 	struct value rows = value_array(NULL, 0);
 
-	IGNORE_RESULT(state_list(view, STATE_TABLE_STOP, NULL, job->arena, &rows, NULL));
+	(void)state_list(view, STATE_TABLE_STOP, NULL, job->arena, &rows, NULL);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_override stop;
 
@@ -419,7 +419,7 @@ decide_target(void *data, struct value row, struct arena *arena)
 	if (!walk->stop)
 		read_circuits(walk);
 	if (!walk->stop)
-		IGNORE_RESULT(decide_object(walk, row, &ref, arena));
+		(void)decide_object(walk, row, &ref, arena);
 }
 
 /* Circuits */

@@ -37,7 +37,7 @@ event_queue_push(struct event_queue *queue, struct str key)
 
 		event->len = key.len;
 		key.p = memcpy(event->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&queue->by_key, key, event));
+		(void)map_put(&queue->by_key, key, event);
 		fair_queue_push(&queue->turns, region_key_scope(key), &event->item);
 	}
 	pthread_mutex_unlock(&queue->mutex);

@@ -208,7 +208,7 @@ on_wake(void *data, struct str key)
 	if (evaluator->scheduler.term == 0 || map_has(&evaluator->woken, key))
 		return;
 	copy = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&evaluator->woken, str_from(copy, key.len), copy));
+	(void)map_put(&evaluator->woken, str_from(copy, key.len), copy);
 	evaluator_hurry(evaluator);
 }
 
@@ -227,7 +227,7 @@ job_take_woken(struct tick_job *job)
 		if (parked != NULL && namespaces_contain(parked->waiting, entry->key))
 			continue;
 		avec_push(job->arena, &job->woken, str_from_c(arena_strdup(job->arena, key)));
-		IGNORE_RESULT(map_delete(&evaluator->woken, entry->key));
+		(void)map_delete(&evaluator->woken, entry->key);
 		mem_free(key);
 	}
 	if (job->woken.n != 0)
@@ -335,7 +335,7 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	}
 	/* Rules that read a query must also limit the decision on a surge. */
 	if (job->is_event && job->kind == TICK_TARGETS)
-		IGNORE_RESULT(prometheus_latest(evaluator->prometheus, job->arena, &job->queried));
+		(void)prometheus_latest(evaluator->prometheus, job->arena, &job->queried);
 	if (step->action == SCHEDULER_WAKE)
 		(evaluator->woken.n != 0 ? job_take_woken : job_take_polled)(job);
 	if ((step->action != SCHEDULER_WAKE || job->woken.n != 0) && job_submit(job))

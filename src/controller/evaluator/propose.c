@@ -189,7 +189,7 @@ note_refusal(struct tick_job *job, const char *error)
 
 	log_warn("decisions were rejected: error=%s", error);
 	refusal->at_ns = clock_mono_ns();
-	IGNORE_RESULT(snprintf(refusal->error, sizeof(refusal->error), "%s", error));
+	(void)snprintf(refusal->error, sizeof(refusal->error), "%s", error);
 }
 
 static void
@@ -209,9 +209,9 @@ on_decisions_done(enum err e, const struct state_result *result, void *data)
 
 		row_dropped_decision_read(decoded.dropped.items[i], &stale);
 		/* A dropped decision must not appear in the decision log. */
-		IGNORE_RESULT(map_put(&job->stale,
+		(void)map_put(&job->stale,
 		    str_from(arena_strndup(job->arena, stale.key.p, stale.key.len), stale.key.len),
-		    job));
+		    job);
 		log_debug("dropped stale decision: key=" STR_FMT " reason=" STR_FMT,
 		    STR_ARG(stale.key), STR_ARG(stale.reason));
 	}

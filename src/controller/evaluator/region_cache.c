@@ -136,8 +136,8 @@ region_cache_get(const struct tick_job *job, struct state_view *view, struct str
 		region->name = mem_memdup0(name.p, name.len);
 		region->cache = evaluator->policies;
 		region->history = replica_history(evaluator->replica);
-		IGNORE_RESULT(map_put(&evaluator->regions, str_from(region->name, name.len),
-		    region));
+		(void)map_put(&evaluator->regions, str_from(region->name, name.len),
+		    region);
 	}
 	if (region->snapshot != evaluator->n_snapshots)
 		region_refresh(region, view);
@@ -157,8 +157,8 @@ region_namespace(const struct tick_job *job, struct region *region, struct str k
 	if (namespace == NULL) {
 		namespace = mem_zalloc(sizeof(*namespace) + scope.len + 1);
 		memcpy(namespace->scope, scope.p, scope.len);
-		IGNORE_RESULT(map_put(&region->namespaces, str_from_c(namespace->scope),
-		    namespace));
+		(void)map_put(&region->namespaces, str_from_c(namespace->scope),
+		    namespace);
 		for (size_t k = 0; k < TICK_KINDS; k++) {
 			int64_t share_ns = (int64_t)
 			    fair_share((uint64_t)job->evaluator->scheduler.period_ns[k], 0,
@@ -193,7 +193,7 @@ namespaces_sweep(const struct tick_job *job, struct region *region)
 
 		if (namespace->job == job->number)
 			continue;
-		IGNORE_RESULT(map_delete(&region->namespaces, entry->key));
+		(void)map_delete(&region->namespaces, entry->key);
 		namespace_free(namespace);
 	}
 }
@@ -210,7 +210,7 @@ region_cache_sweep(const struct tick_job *job)
 		namespaces_sweep(job, region);
 		if (region->job == job->number)
 			continue;
-		IGNORE_RESULT(map_delete(regions, entry->key));
+		(void)map_delete(regions, entry->key);
 		region_fini(region);
 		mem_free(region);
 	}

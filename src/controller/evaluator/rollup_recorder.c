@@ -40,7 +40,7 @@ get_comparison(struct rollup_recorder *recorder, struct str key)
 		memcpy(entry->key, key.p, key.len);
 		entry->comparison.rollup.key = str_from(entry->key, key.len);
 		report_comparison_begin(&entry->comparison, recorder->from_s);
-		IGNORE_RESULT(map_put(&recorder->targets, entry->comparison.rollup.key, entry));
+		(void)map_put(&recorder->targets, entry->comparison.rollup.key, entry);
 	}
 	return &entry->comparison;
 }
@@ -84,7 +84,7 @@ restore(struct rollup_recorder *recorder, struct history *history)
 
 	while (history_next(reader, &record) && record.time_ns > oldest_ns) {
 		oldest_ns = MAX(oldest_ns, record.time_ns - INTERVAL_MAX_S * NS_PER_S);
-		IGNORE_RESULT(rollup_decode(record.body, restore_startup, recorder));
+		(void)rollup_decode(record.body, restore_startup, recorder);
 	}
 	history_reader_free(reader);
 }
@@ -132,7 +132,7 @@ close_interval(struct rollup_recorder *recorder, struct tick_job *job, int64_t n
 			rollups[n] = entry->comparison.rollup;
 			rollups[n++].to_s = recorder->to_s;
 		} else if (recorder->to_s != recorder->from_s) {
-			IGNORE_RESULT(map_delete(&recorder->targets, slot->key));
+			(void)map_delete(&recorder->targets, slot->key);
 			entry_free(entry);
 		}
 	}

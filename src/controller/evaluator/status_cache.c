@@ -65,7 +65,7 @@ status_cache_note_read(struct status_cache *cache, struct str key, int64_t at_s)
 		}
 		read = mem_zalloc(sizeof(*read) + key.len);
 		memcpy(read->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&cache->reads, str_from(read->key, key.len), read));
+		(void)map_put(&cache->reads, str_from(read->key, key.len), read);
 	}
 	if (is_recent(at_s) && (at_s > read->at_s || !is_recent(read->at_s)))
 		read->at_s = at_s;
@@ -117,7 +117,7 @@ get_group(struct status_cache *cache, struct str key)
 	group = mem_zalloc(sizeof(*group));
 	group->name = mem_memdup0(name.p, name.len);
 	group->region = str_from(group->name, (size_t)region);
-	IGNORE_RESULT(map_put(&cache->groups, str_from(group->name, name.len), group));
+	(void)map_put(&cache->groups, str_from(group->name, name.len), group);
 	return group;
 }
 
@@ -134,7 +134,7 @@ get_object(struct status_cache *cache, enum row_object kind, struct str key)
 	object->alert = "";
 	object->group = get_group(cache, key);
 	*(kind == ROW_CIRCUIT ? &object->group->circuits : &object->group->targets) += 1;
-	IGNORE_RESULT(map_put(&cache->objects, str_from(object->key, key.len), object));
+	(void)map_put(&cache->objects, str_from(object->key, key.len), object);
 	cache->unsorted = true;
 	return object;
 }
@@ -147,11 +147,11 @@ object_drop(struct status_cache *cache, struct status_object *object)
 	tick_facts_fini(&object->facts);
 	*(object->kind == ROW_CIRCUIT ? &group->circuits : &group->targets) -= 1;
 	if (group->targets + group->circuits == 0) {
-		IGNORE_RESULT(map_delete(&cache->groups, str_from_c(group->name)));
+		(void)map_delete(&cache->groups, str_from_c(group->name));
 		mem_free(group->name);
 		mem_free(group);
 	}
-	IGNORE_RESULT(map_delete(&cache->objects, str_from_c(object->key)));
+	(void)map_delete(&cache->objects, str_from_c(object->key));
 	chart_series_clear(&object->metrics);
 	chart_series_clear(&object->forecast);
 	mem_free(object->reason);
@@ -544,8 +544,8 @@ matches(const struct status_object *object, const struct status_query *query,
 		return false;
 	if (terms->n == 0)
 		return true;
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%s %s %s", object->key,
-	    row_enum_name(ROW_ENUM_object, (int)object->kind), object->alert));
+	(void)snprintf(text, sizeof(text), "%s %s %s", object->key,
+	    row_enum_name(ROW_ENUM_object, (int)object->kind), object->alert);
 	for (char *c = text; *c != '\0'; c++)
 		*c = (char)tolower((unsigned char)*c);
 	for (size_t i = 0; i < terms->n; i++)

@@ -76,7 +76,7 @@ get_object(struct tick_metrics *gauges, enum row_object kind, struct str key, ui
 		for (size_t i = 0; i < GAUGES_MAX; i++)
 			object->last[i] = NAN;
 		object->state = object->computed_state = object->mode = -1;
-		IGNORE_RESULT(map_put(map, str_from(object->key, key.len), object));
+		(void)map_put(map, str_from(object->key, key.len), object);
 	}
 	object->last_tick = tick;
 	return object;
@@ -108,7 +108,7 @@ export_guard(struct tick_metrics *gauges, struct gauge_object *object, const cha
 		metric_remove(gauges->metrics, METRIC_LIMITED, object->key, object->guard);
 	if (guard[0] != '\0')
 		metric_set(gauges->metrics, METRIC_LIMITED, object->key, guard, 1);
-	IGNORE_RESULT(snprintf(object->guard, sizeof(object->guard), "%s", guard));
+	(void)snprintf(object->guard, sizeof(object->guard), "%s", guard);
 }
 
 static void
@@ -204,7 +204,7 @@ tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const cha
 	if (it == NULL) {
 		it = mem_zalloc(sizeof(*it));
 		it->name = mem_strdup(region);
-		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
+		(void)map_put(&gauges->regions, str_from_c(it->name), it);
 	}
 	it->last_tick[kind] = tick;
 	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
@@ -247,7 +247,7 @@ object_drop(struct tick_metrics *gauges, enum row_object kind, struct gauge_obje
 		metric_remove(gauges->metrics, METRIC_INCIDENTS, object->key, NULL);
 		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS, object->key, NULL);
 	}
-	IGNORE_RESULT(map_delete(&gauges->objects[kind], str_from_c(object->key)));
+	(void)map_delete(&gauges->objects[kind], str_from_c(object->key));
 	mem_free(object->key);
 	mem_free(object);
 }
@@ -274,7 +274,7 @@ regions_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick)
 		if (it->last_tick[0] != 0 || it->last_tick[1] != 0)
 			continue;
 		metric_remove_by_label(gauges->metrics, METRIC_EVAL_TIME, it->name);
-		IGNORE_RESULT(map_delete(&gauges->regions, entry->key));
+		(void)map_delete(&gauges->regions, entry->key);
 		mem_free(it->name);
 		mem_free(it);
 	}

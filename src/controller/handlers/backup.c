@@ -80,8 +80,8 @@ create_file(struct backup *backup)
 {
 	char path[PATH_MAX];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/backup.XXXXXX",
-	    backup->handlers->rt->config->data_dir));
+	(void)snprintf(path, sizeof(path), "%s/backup.XXXXXX",
+	    backup->handlers->rt->config->data_dir);
 	backup->fd = mkostemp(path, O_CLOEXEC);
 	if (backup->fd < 0 || unlink(path) != 0)
 		return err_errno(&backup->diag, path);

@@ -88,8 +88,8 @@ add_versions(struct request *request, struct state_view *view, struct value page
 			struct value found = VALUE_UNDEF;
 
 			scope = SCOPE_OF(version);
-			IGNORE_RESULT(state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""),
-			    request->arena, &found, NULL));
+			(void)state_get_in_scope(view, STATE_TABLE_ACTIVE, scope, STR(""),
+			    request->arena, &found, NULL);
 			row_active_read(found, &active);
 		}
 		if (active.version == version.version)

@@ -57,7 +57,7 @@ struct explain {
 static void
 explain_fail(struct explain *explain, const char *error)
 {
-	IGNORE_RESULT(snprintf(explain->rules_error, sizeof(explain->rules_error), "%s", error));
+	(void)snprintf(explain->rules_error, sizeof(explain->rules_error), "%s", error);
 }
 
 static struct explain_viewer
@@ -105,7 +105,7 @@ add_current_lists(const struct explain *explain, struct blob_set *lists)
 
 	if (replica_open_view(explain->request->replica, &view, NULL) != OK)
 		return;
-	IGNORE_RESULT(state_catalog(view, scope, lists->arena, &catalog, NULL));
+	(void)state_catalog(view, scope, lists->arena, &catalog, NULL);
 	state_view_close(view);
 	for (int level = 0; level < SCOPE_LEVELS; level++) {
 		struct str list = catalog_document_list(lists->arena, &catalog,

@@ -181,8 +181,8 @@ add_peers(struct budget_division *division, const struct replica *replica, struc
 	    division->arena, &peers, diag);
 	state_view_close(view);
 	for (size_t i = 0; i < peers.list.n; i++)
-		IGNORE_RESULT(budget_division_add(division, peers.list.items[i].key,
-		    &peers.list.items[i].claim));
+		(void)budget_division_add(division, peers.list.items[i].key,
+		    &peers.list.items[i].claim);
 	return e;
 }
 

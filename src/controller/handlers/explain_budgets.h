@@ -14,6 +14,6 @@
 /* Sets `*ret` to an array in `arena` with one item for each budget of the stored target `row`, or
  * to undefined if it has none. `rules` may be NULL, and gives the files and the lines. Returns the
  * errors of reading the state. Call it on a worker, because it reads all targets of the region. */
-MUST_CHECK enum err explain_budgets(struct arena *arena, const struct replica *replica,
+[[nodiscard]] enum err explain_budgets(struct arena *arena, const struct replica *replica,
     struct explain_viewer viewer, struct value row, const struct rule_results *rules,
     struct value *ret, struct diag *diag);

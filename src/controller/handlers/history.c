@@ -28,7 +28,7 @@ struct history_job {
 };
 
 /* Parses the cursor. The first page has none and starts at 0. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_cursor(struct history_job *job, uint64_t *ret)
 {
 	struct str cursor = job->request->routing.cursor;

@@ -52,7 +52,7 @@ membership_on_change(void *data, uint64_t id, const char *change)
 	struct handlers *handlers = data;
 	char user[32];
 
-	IGNORE_RESULT(snprintf(user, sizeof(user), "member/%" PRIu64, handlers->rt->config->id));
+	(void)snprintf(user, sizeof(user), "member/%" PRIu64, handlers->rt->config->id);
 	audit_change(handlers, str_from_c(user), "member", id, change);
 }
 

@@ -35,7 +35,7 @@ get_subject(struct resource_health *index, struct str name)
 
 	if (subject == NULL) {
 		subject = arena_zalloc(index->arena, sizeof(*subject));
-		IGNORE_RESULT(map_put(&index->subjects, name, subject));
+		(void)map_put(&index->subjects, name, subject);
 	}
 	return subject;
 }
@@ -229,7 +229,7 @@ count_object(struct bundle_usage *usage, const struct status_object *object, str
 		if (count == NULL) {
 			count = arena_zalloc(arena, sizeof(*count));
 			count->id = use->id;
-			IGNORE_RESULT(map_put(&usage->counts, id_key(&count->id), count));
+			(void)map_put(&usage->counts, id_key(&count->id), count);
 		}
 		count->n += count->last != object;
 		count->last = object;

@@ -93,8 +93,8 @@ list_objects(const struct status_read *s, struct str *ret_next)
 	    OBJECT_PAGE_BYTES);
 	if (page.len < n_rows) { /* The next page begins with the first row that does not fit. */
 		query.limit = positions[page.len];
-		IGNORE_RESULT(status_cache_list_page(cache, &query, request->arena, &objects,
-		    ret_next));
+		(void)status_cache_list_page(cache, &query, request->arena, &objects,
+		    ret_next);
 	}
 	return page;
 }
@@ -175,7 +175,7 @@ collect_failures(struct request *request)
 		if (files == NULL) {
 			files = arena_alloc(request->arena, sizeof(*files));
 			*files = value_object_from(NULL, 0);
-			IGNORE_RESULT(map_put(&namespaces, namespace, files));
+			(void)map_put(&namespaces, namespace, files);
 		}
 		add_failures(request->arena, object, files);
 	}

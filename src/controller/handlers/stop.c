@@ -121,7 +121,7 @@ await_delivery(struct request *request, struct value result, uint64_t revision)
 		.deadline_ns = clock_mono_ns() + wait_ms * NS_PER_MS,
 		.timer = net_timer_new(get_handlers(request)->rt->loop, poll_delivery, delivery) };
 	if (replica_open_view(request->replica, &view, NULL) == OK) {
-		IGNORE_RESULT(table_scan(view, STATE_TABLE_AGENT, add_agent, delivery, NULL));
+		(void)table_scan(view, STATE_TABLE_AGENT, add_agent, delivery, NULL);
 		state_view_close(view);
 	}
 	net_timer_start(delivery->timer, POLL_MS, POLL_MS);

@@ -173,8 +173,8 @@ check_goals(struct request *request, void (*next)(struct request *request))
 		view = request_view(request);
 		if (view == NULL)
 			return;
-		IGNORE_RESULT(state_catalog(view, scope_parse(request->routing.key), request->arena,
-		    &check->catalog, NULL));
+		(void)state_catalog(view, scope_parse(request->routing.key), request->arena,
+		    &check->catalog, NULL);
 		state_view_close(view);
 	}
 	if (check->catalog.bundles.n == 0)

@@ -22,10 +22,10 @@ get_agent_row(struct object_check *s, struct str key)
 	if (agent != NULL)
 		return agent;
 	agent = arena_alloc(s->arena, sizeof(*agent));
-	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_AGENT, key, s->arena, &row, NULL));
+	(void)state_get(s->scan->view, STATE_TABLE_AGENT, key, s->arena, &row, NULL);
 	row_agent_read(row, agent);
-	IGNORE_RESULT(map_put(&s->agent_rows, str_from_c(arena_strndup(s->arena, key.p, key.len)),
-	    agent));
+	(void)map_put(&s->agent_rows, str_from_c(arena_strndup(s->arena, key.p, key.len)),
+	    agent);
 	return agent;
 }
 
@@ -40,8 +40,8 @@ find_agent_region(struct object_check *s, const char *id)
 	if (s->agents_by_id.n == 0)
 		for (size_t i = 0; (liveness = liveness_next(registry, &i)) != NULL;)
 			if (!liveness->left)
-				IGNORE_RESULT(map_put(&s->agents_by_id,
-				    region_key_name(str_from_c(liveness->agent)), liveness->agent));
+				(void)map_put(&s->agents_by_id,
+				    region_key_name(str_from_c(liveness->agent)), liveness->agent);
 	key = map_get(&s->agents_by_id, str_from_c(id));
 	return key == NULL ? STR("") : region_key_region(str_from_c(key));
 }

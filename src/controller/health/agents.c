@@ -172,7 +172,7 @@ has_unserved_region(struct health_scan *scan, const struct map *served)
 {
 	struct value regions = value_array(NULL, 0);
 
-	IGNORE_RESULT(state_regions(scan->view, scan->arena, &regions, NULL));
+	(void)state_regions(scan->view, scan->arena, &regions, NULL);
 	for (uint32_t i = 0; i < regions.len; i++)
 		if (map_get(served, value_str(regions.items[i])) == NULL &&
 		    region_has_object(scan->view, scan->arena, value_str(regions.items[i])))
@@ -295,7 +295,7 @@ health_check_agents(struct health_scan *scan)
 			continue;
 		}
 		check_reports(scan, agent);
-		IGNORE_RESULT(map_put(&served, agent_node(agent).region, agent->agent));
+		(void)map_put(&served, agent_node(agent).region, agent->agent);
 	}
 	check_regions(scan, &served);
 	map_fini(&served);

@@ -115,7 +115,7 @@ snapshot_add(struct snapshot *snapshot, const struct tracked *from)
 	p->cause_region = str_copy(arena, p->cause_region);
 	p->remedy = copy_text(arena, p->remedy);
 	p->command = copy_text(arena, p->command);
-	IGNORE_RESULT(map_put(&snapshot->by_id, str_from_c(p->id), tracked));
+	(void)map_put(&snapshot->by_id, str_from_c(p->id), tracked);
 	if (tracked->listed)
 		avec_push(arena, &snapshot->listed, *p);
 }
@@ -226,8 +226,8 @@ track_recurrences(const struct snapshot *previous, struct snapshot *next)
 		const struct recurrence *old = entry->data;
 
 		if (next->scanned_ns - old->last_ns < RECURRENCE_S * NS_PER_S)
-			IGNORE_RESULT(map_put(&next->recurrences, str_copy(next->arena, entry->key),
-			    arena_memdup(next->arena, old, sizeof(*old))));
+			(void)map_put(&next->recurrences, str_copy(next->arena, entry->key),
+			    arena_memdup(next->arena, old, sizeof(*old)));
 	}
 	for (size_t i = 0; i < next->listed.n; i++) {
 		struct problem *problem = &next->listed.items[i];
@@ -237,7 +237,7 @@ track_recurrences(const struct snapshot *previous, struct snapshot *next)
 		if (recurrence == NULL) {
 			recurrence = arena_alloc(next->arena, sizeof(*recurrence));
 			recurrence->listed_ns = 0;
-			IGNORE_RESULT(map_put(&next->recurrences, id, recurrence));
+			(void)map_put(&next->recurrences, id, recurrence);
 		} else if (recurrence->last_ns == previous->scanned_ns) {
 			recurrence->listed_ns += next->scanned_ns - previous->scanned_ns;
 		}
@@ -268,8 +268,8 @@ note_unhealthy(struct health *health, struct str scope, int64_t now_s)
 	at_s = map_get(&health->unhealthy_at, scope);
 	if (at_s == NULL) {
 		at_s = arena_alloc(health->scopes, sizeof(*at_s));
-		IGNORE_RESULT(map_put(&health->unhealthy_at, str_copy(health->scopes, scope),
-		    at_s));
+		(void)map_put(&health->unhealthy_at, str_copy(health->scopes, scope),
+		    at_s);
 	}
 	*at_s = now_s;
 }

@@ -597,8 +597,8 @@ add_open_circuit(const struct object_check *s)
 	struct str cause;
 	bool committed, is_blocked, is_load_ruled_out;
 
-	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
-	    s->arena, &row, NULL));
+	(void)state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
+	    s->arena, &row, NULL);
 	row_circuit_read(row, &circuit);
 	if (circuit.mode != ROW_AUTO || circuit.stop.known)
 		return; /* It was forced after the latest tick. */
@@ -789,10 +789,10 @@ collect_source_errors(struct object_check *s)
 
 		if (p->type == PROBLEM_AGENT_SOURCE_FAILING &&
 		    !map_has(&s->source_errors, p->region))
-			IGNORE_RESULT(map_put(&s->source_errors, p->region,
+			(void)map_put(&s->source_errors, p->region,
 			    arena_printf(s->arena,
 				"A possible cause is that agent " STR_FMT " cannot read %s",
-				STR_ARG(p->agent), p->cause)));
+				STR_ARG(p->agent), p->cause));
 	}
 }
 

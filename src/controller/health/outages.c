@@ -66,9 +66,9 @@ find_row(const struct grouping *g, struct str key)
 {
 	struct value row = VALUE_UNDEF;
 
-	IGNORE_RESULT(state_get(g->scan->view,
+	(void)state_get(g->scan->view,
 	    region_key_is_circuit(key) ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, key,
-	    g->scan->arena, &row, NULL));
+	    g->scan->arena, &row, NULL);
 	return row;
 }
 
@@ -160,8 +160,8 @@ update_wait(struct grouping *g, const struct status_object *caller)
 	wait.caller = str_copy(arena, str_from_c(caller->key));
 	wait.callee = str_copy(arena, wait.callee);
 	wait.hides_problem = false;
-	IGNORE_RESULT(map_put(&g->next.waits, wait.caller,
-	    arena_memdup(arena, &wait, sizeof(wait))));
+	(void)map_put(&g->next.waits, wait.caller,
+	    arena_memdup(arena, &wait, sizeof(wait)));
 }
 
 /* Returns the last wait of the chain that begins with `wait`, without leaving its namespace. */
@@ -216,7 +216,7 @@ service_put(struct map *map, struct service service, struct outage *outage)
 {
 	for (size_t i = 0; i < ARRAY_LEN(service.keys); i++)
 		if (!map_has(map, service.keys[i]))
-			IGNORE_RESULT(map_put(map, service.keys[i], outage));
+			(void)map_put(map, service.keys[i], outage);
 }
 
 /* Returns this scan's outage of `cause`, which continues that of the previous scan, if any. */
@@ -266,7 +266,7 @@ find_outages(struct grouping *g)
 		const struct outage *old = entry->data;
 
 		if (old->hides_problem && find_object(g, old->subject) != NULL)
-			IGNORE_RESULT(get_outage(g, old->subject, old->cause, old->began_s));
+			(void)get_outage(g, old->subject, old->cause, old->began_s);
 	}
 }
 
@@ -457,7 +457,7 @@ outages_group(struct outages *outages, struct health_scan *scan, struct problem 
 
 	for (size_t i = 0; i < n; i++)
 		if (listed[i].type == PROBLEM_CIRCUIT_OPEN)
-			IGNORE_RESULT(map_put(&g.open_circuits, listed[i].key, &g));
+			(void)map_put(&g.open_circuits, listed[i].key, &g);
 	for (size_t i = 0; (object = status_cache_next(scan->sources->status_cache, &i)) != NULL;)
 		if (object->kind == ROW_TARGET)
 			update_wait(&g, object);

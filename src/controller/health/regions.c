@@ -123,7 +123,7 @@ check_source(struct health_scan *scan, struct value value)
 		return;
 	cause = arena_printf(arena, STR_FMT ": " STR_FMT, STR_ARG(row.source.url),
 	    STR_ARG(row.error.text));
-	IGNORE_RESULT(redact_urls(cause));
+	(void)redact_urls(cause);
 	add_in_scope(scan, SCOPE_OF(row),
 	    (struct problem){ .type = PROBLEM_SOURCE_FAILING,
 		.instance = row.path,
@@ -268,11 +268,11 @@ health_check_regions(struct health_scan *scan)
 {
 	struct value regions = value_array(NULL, 0), held = regions;
 
-	IGNORE_RESULT(state_regions(scan->view, scan->arena, &regions, NULL));
+	(void)state_regions(scan->view, scan->arena, &regions, NULL);
 	check_limits(scan, regions);
 	scan->n_objects += region_quota_find_reached(scan->view, regions, scan->arena,
 	    add_row_quota, scan);
-	IGNORE_RESULT(state_held_changes(scan->view, scan->arena, &held, NULL));
+	(void)state_held_changes(scan->view, scan->arena, &held, NULL);
 	for (uint32_t i = 0; i < held.len; i++)
 		check_held_change(scan, held.items[i]);
 	health_check_table(scan, STATE_TABLE_PULL, check_source);

@@ -187,10 +187,10 @@ record_attempt(struct receiver *receiver, const struct http_reply *reply)
 		receiver->delivered_ns = clock_wall_ns();
 		receiver->n_failures = 0;
 	} else if (reply->status >= 300) {
-		IGNORE_RESULT(snprintf(error, sizeof(error), "HTTP status %u%s", reply->status,
-		    reply->status < 400 ? " (redirects are not followed)" : ""));
+		(void)snprintf(error, sizeof(error), "HTTP status %u%s", reply->status,
+		    reply->status < 400 ? " (redirects are not followed)" : "");
 	} else {
-		IGNORE_RESULT(snprintf(error, sizeof(error), "%s", reply->text));
+		(void)snprintf(error, sizeof(error), "%s", reply->text);
 	}
 	utf8_sanitize(error);
 	if (!accepted)
@@ -295,7 +295,7 @@ get_or_add(struct notifier *notifier, const char *key)
 		.arena = arena_new(),
 		.stale = true,
 		.pause_timer = net_timer_new(notifier->rt->loop, on_pause_over, receiver) };
-	IGNORE_RESULT(map_put(&notifier->receivers, str_from_c(receiver->key), receiver));
+	(void)map_put(&notifier->receivers, str_from_c(receiver->key), receiver);
 	return receiver;
 }
 
@@ -308,8 +308,8 @@ load_delivery(struct receiver *receiver, struct value stored)
 	receiver->delivered_ns = delivery.time;
 	receiver->n_failures = delivery.failing ? FAILURES_TOLERATED + 1 : 0;
 	receiver->outbox.overflow = delivery.overflow;
-	IGNORE_RESULT(snprintf(receiver->error, sizeof(receiver->error), STR_FMT,
-	    (int)delivery.error.len, delivery.error.len == 0 ? "" : delivery.error.p));
+	(void)snprintf(receiver->error, sizeof(receiver->error), STR_FMT,
+	    (int)delivery.error.len, delivery.error.len == 0 ? "" : delivery.error.p);
 	utf8_sanitize(receiver->error);
 }
 

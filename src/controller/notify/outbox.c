@@ -258,7 +258,7 @@ outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
 
 		namespace_share_add(&counts, region_key_scope(incident->problem.key), 1);
 		if (incident->row.ended == 0)
-			IGNORE_RESULT(map_put(&unseen, incident->problem.id, incident));
+			(void)map_put(&unseen, incident->problem.id, incident);
 	}
 	outbox->overflow &= !input->problems.complete;
 	for (size_t i = 0; i < input->problems.n; i++) {

@@ -70,7 +70,7 @@ send_blob(struct page *page, struct str digest, bool is_list)
 	if (is_complete != NULL)
 		return *is_complete;
 	is_complete = arena_zalloc(arena, sizeof(*is_complete));
-	IGNORE_RESULT(map_put(&page->blobs, str_copy(arena, digest), is_complete));
+	(void)map_put(&page->blobs, str_copy(arena, digest), is_complete);
 	*is_complete = history_writer_read_blob(page->job->history, digest, &bytes, NULL) == OK;
 	page->blob_bytes += bytes.len;
 	if (*is_complete && page->process != NULL)
@@ -123,8 +123,8 @@ add_decision(struct page *page, const struct history_record *record)
 	struct row_history_entry row;
 	struct row_decision decision;
 
-	IGNORE_RESULT(value_from_msgpack(scratch, record->body, &msgpack_limits_default, &body,
-	    NULL));
+	(void)value_from_msgpack(scratch, record->body, &msgpack_limits_default, &body,
+	    NULL);
 	row_history_entry_read(body, &row);
 	row_decision_read(row.decision, &decision);
 	entry.identity = OBJECT(arena, { "key", value_string(str_copy(arena, record->key)) },

@@ -40,7 +40,7 @@ struct replay_process {
 
 /* Starts a process, which is killed after `wall_ms` or once *cancel is set. It stops evaluating
  * after `work_ms`, and returns what it has by then. After success, call replay_process_finish(). */
-MUST_CHECK enum err replay_process_start(struct replay_process *process, unsigned work_ms,
+[[nodiscard]] enum err replay_process_start(struct replay_process *process, unsigned work_ms,
     unsigned wall_ms, const atomic_bool *cancel, struct diag *diag);
 
 /* Sends a frame, unless the process reads no more. */
@@ -52,5 +52,5 @@ void replay_process_send_blob(struct replay_process *process, struct str sha256,
 /* Waits for the end of the process, and returns its MessagePack result in `arena`. That of a
  * backtest is for backtest_result_decode(). That of an exact replay is an array with one
  * {difference, decided_by} or {error} for each decision that it had time for. */
-MUST_CHECK enum err replay_process_finish(struct replay_process *process, struct arena *arena,
+[[nodiscard]] enum err replay_process_finish(struct replay_process *process, struct arena *arena,
     struct str *ret, struct diag *diag);

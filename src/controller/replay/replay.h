@@ -61,12 +61,12 @@ bool replay_includes(const struct replay_job *job, struct str key);
 /* Evaluates a page of recorded decisions again. The result is an array of {key, revision, time},
  * each with {difference, decided_by, replayed_by} or with an `error`. With `incomplete`, another
  * member may have what this one lacks. */
-MUST_CHECK enum err replay_decisions(struct replay_job *job);
+[[nodiscard]] enum err replay_decisions(struct replay_job *job);
 
 /* Backtests the candidate in place of the bundle of the job's scope, with the bundles of the other
  * scopes and the documents as they are now. The body is for backtest_result_decode(). */
-MUST_CHECK enum err replay_backtest(struct replay_job *job);
+[[nodiscard]] enum err replay_backtest(struct replay_job *job);
 
 /* These add to `missing_s` what the gaps of the history do not show. */
-MUST_CHECK enum err replay_measure_decisions(struct replay_job *job);
-MUST_CHECK enum err replay_measure_backtest(struct replay_job *job);
+[[nodiscard]] enum err replay_measure_decisions(struct replay_job *job);
+[[nodiscard]] enum err replay_measure_backtest(struct replay_job *job);

@@ -89,7 +89,7 @@ admission_explain_unknown(const struct replica *replica, const char *error, stru
 
 	if (highest == program_format())
 		return error;
-	IGNORE_RESULT(list_old_members(replica, highest, &old));
+	(void)list_old_members(replica, highest, &old);
 	error = arena_printf(arena,
 	    "%s (if that is new in the next version: %s; upgrade every controller, and then "
 	    "run " RAISE_COMMAND ")",

@@ -9,12 +9,12 @@
 /* Checks `command`, using `arena` as scratch space. Returns
  * ERR_REFUSED if it needs a newer cluster format, or the errors of
  * region_quota_check(). The caller releases `reservation`, also after an error. */
-MUST_CHECK enum err proposal_admit(const struct replica *replica, struct region_quota *quota,
+[[nodiscard]] enum err proposal_admit(const struct replica *replica, struct region_quota *quota,
     const struct state_command *command, struct arena *arena, struct quota_reservation *reservation,
     struct diag *diag);
 
 /* Returns ERR_REFUSED, and names the older members, unless the cluster has the format of `need`. */
-MUST_CHECK enum err admission_check_format(const struct replica *replica,
+[[nodiscard]] enum err admission_check_format(const struct replica *replica,
     struct format_addition need, struct diag *diag);
 
 /* Returns `error`, which says that a request is invalid. If this member is older than another, the

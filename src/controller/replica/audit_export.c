@@ -126,7 +126,7 @@ write_cursor(void *data)
 	char text[NUMBER_BYTES];
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%llu", (unsigned long long)exporter->stored));
+	(void)snprintf(text, sizeof(text), "%llu", (unsigned long long)exporter->stored);
 	if (file_write(exporter->path, text, strlen(text), &diag) != OK)
 		log_warn("cannot store the audit cursor: error=%s", diag.text);
 }
@@ -217,8 +217,8 @@ audit_export_start(const struct runtime *rt, struct replica *replica, struct aud
 	exporter->pool = rt->background_pool;
 	exporter->sink = sink;
 	/* With its own cursor, a sink that is added later gets all stored records. */
-	IGNORE_RESULT(snprintf(exporter->path, sizeof(exporter->path), "%s/audit.%s",
-	    config.directory, sink == NULL ? "logged" : "exported"));
+	(void)snprintf(exporter->path, sizeof(exporter->path), "%s/audit.%s",
+	    config.directory, sink == NULL ? "logged" : "exported");
 	if (file_read_regular(exporter->path, NUMBER_BYTES, &text, NULL) == OK &&
 	    str_to_u64(buf_str(&text), &exporter->stored))
 		exporter->next = exporter->flushed = exporter->stored;

@@ -8,7 +8,7 @@ struct audit_export;
 
 /* Starts after the last record that this member wrote. The exporter lives until
  * the process exits. Fails like decision_log_new(). */
-MUST_CHECK enum err audit_export_start(const struct runtime *rt, struct replica *replica,
+[[nodiscard]] enum err audit_export_start(const struct runtime *rt, struct replica *replica,
     struct audit_export **ret, struct diag *diag);
 
 /* Flushes the sink and stores the position. */

@@ -12,17 +12,17 @@
 typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
 
 /* Calls `fn` for every row of a table in key order, using bounded memory. */
-MUST_CHECK enum err table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
+[[nodiscard]] enum err table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
     void *data, struct diag *diag);
 
 /* Scans like table_scan(), but only the rows that `query` selects. Reads no further page once `fn`
  * has set `*stop`, which may be NULL. */
-MUST_CHECK enum err table_scan_part(struct state_view *view, enum state_table table,
+[[nodiscard]] enum err table_scan_part(struct state_view *view, enum state_table table,
     struct state_list_query query, const bool *stop, table_scan_fn *fn, void *data,
     struct diag *diag);
 
 /* Reads all rows of `region` ("" for all regions) into an array in `arena`. */
-MUST_CHECK enum err table_read_all(struct state_view *view, enum state_table table,
+[[nodiscard]] enum err table_read_all(struct state_view *view, enum state_table table,
     struct str region, struct arena *arena, struct value *ret, struct diag *diag);
 
 enum view_disposal { VIEW_KEEP, VIEW_CLOSE };
@@ -30,7 +30,7 @@ enum view_disposal { VIEW_KEEP, VIEW_CLOSE };
 /* Reads and unpacks the stored bundle with the digest `sha256` into `arena`. Returns ERR_NOTFOUND
  * if it is not stored. With VIEW_CLOSE, it closes `view` before unpacking, and also on failure.
  * Prefer that, because an open view can block the writes of all regions, and unpacking is slow. */
-MUST_CHECK enum err stored_bundle_read(struct state_view *view, enum view_disposal disposal,
+[[nodiscard]] enum err stored_bundle_read(struct state_view *view, enum view_disposal disposal,
     struct str sha256, struct arena *arena, struct bundle *ret, struct diag *diag);
 
 /* Returns a reader of the stored bundles and documents, which borrows `view`. */

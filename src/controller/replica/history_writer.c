@@ -317,7 +317,7 @@ cache_expire(struct history_writer *writer, int64_t now_ns)
 
 		if (blob->until_ns >= now_ns)
 			continue;
-		IGNORE_RESULT(map_delete(&writer->cache, entry->key));
+		(void)map_delete(&writer->cache, entry->key);
 		writer->cache_bytes -= blob->bytes.len;
 		buf_fini(&blob->bytes);
 		mem_free(blob);
@@ -340,7 +340,7 @@ cache_put(struct history_writer *writer, struct str bytes)
 		memcpy(blob->digest, digest, sizeof(digest));
 		buf_add_str(&blob->bytes, bytes);
 		writer->cache_bytes += bytes.len;
-		IGNORE_RESULT(map_put(&writer->cache, str_from_c(blob->digest), blob));
+		(void)map_put(&writer->cache, str_from_c(blob->digest), blob);
 	}
 	if (blob != NULL)
 		blob->until_ns = clock_mono_ns() + CACHE_TTL_S * NS_PER_S;
@@ -369,7 +369,7 @@ cache_list(struct history_writer *writer, const struct catalog *catalog, struct 
 
 	if (map_has(done, name))
 		return;
-	IGNORE_RESULT(map_put(done, name, writer));
+	(void)map_put(done, name, writer);
 	list = catalog_document_list(arena, catalog, reader);
 	if (list.len != 0)
 		cache_put(writer, list);
@@ -430,7 +430,7 @@ is_stored(struct history_writer *writer, struct str digest)
 {
 	char name[SHA256_HEX_SIZE];
 
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	(void)snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest));
 	return history_has_blob(writer->history, name);
 }
 
@@ -523,7 +523,7 @@ store_blob(struct history_writer *writer, struct str digest, struct diag *diag)
 
 	if (is_stored(writer, digest))
 		return OK;
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	(void)snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest));
 	e = find_blob(writer, digest, &bytes, diag);
 	if (e == OK || e == ERR_NOTFOUND) {
 		*diag = (struct diag){ 0 };
@@ -562,9 +562,9 @@ history_writer_store_layers(struct history_writer *writer, struct value layers)
 		/* A failure is retried and logged once a record refers to the blob. */
 		row_layer_read(layers.items[i], &layer);
 		if (is_digest(layer.sha256))
-			IGNORE_RESULT(store_blob(writer, layer.sha256, &diag));
+			(void)store_blob(writer, layer.sha256, &diag);
 		if (is_digest(layer.documents))
-			IGNORE_RESULT(store_list(writer, layer.documents, &diag));
+			(void)store_list(writer, layer.documents, &diag);
 	}
 }
 
@@ -664,7 +664,7 @@ open_store(const struct runtime *rt, const char *name, uint64_t max_bytes, int64
 	struct diag diag = { 0 };
 	struct history_counts counts;
 
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/%s", rt->config->data_dir, name));
+	(void)snprintf(dir, sizeof(dir), "%s/%s", rt->config->data_dir, name);
 	if (history_open(dir, &options, ret, &diag) != OK) {
 		log_error("cannot open history, it is disabled: error=%s", diag.text);
 		return false;
@@ -698,7 +698,7 @@ history_writer_open(const struct runtime *rt, struct state *state)
 	history_writer_catch_up(writer);
 	/* The last run may have ended before it stored its blobs. The state still has them,
 	 * but the entries that this member has missed may replace them. */
-	IGNORE_RESULT(store_missing_blobs(writer));
+	(void)store_missing_blobs(writer);
 	writer->counts = history_counts(writer->history);
 	writer->timer = net_timer_new(rt->loop, on_timer, writer);
 	net_timer_start(writer->timer, POLL_MS, POLL_MS);

@@ -65,5 +65,5 @@ void history_writer_store_layers(struct history_writer *writer, struct value lay
 
 /* Appends an archive, a document list or a document from the history, the cache or the state.
  * Returns ERR_NOTFOUND if none has it. It checks no role. Thread-safe. */
-MUST_CHECK enum err history_writer_read_blob(struct history_writer *writer, struct str digest,
+[[nodiscard]] enum err history_writer_read_blob(struct history_writer *writer, struct str digest,
     struct buf *out, struct diag *diag);

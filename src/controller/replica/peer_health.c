@@ -31,7 +31,7 @@ static const enum metric_id member_metrics[] = { METRIC_MEMBER_UP, METRIC_MEMBER
 static void
 write_id(uint64_t id, char out[24])
 {
-	IGNORE_RESULT(snprintf(out, 24, "%llu", (unsigned long long)id));
+	(void)snprintf(out, 24, "%llu", (unsigned long long)id);
 }
 
 /* Removes the series of removed members, which would otherwise alert forever. */
@@ -102,7 +102,7 @@ check_state_size(struct peer_health *health)
 
 	if (replica_open_view(health->replica, &view, NULL) != OK)
 		return;
-	IGNORE_RESULT(state_status(view, &status, NULL));
+	(void)state_status(view, &status, NULL);
 	state_view_close(view);
 	metric_set(health->rt->metrics, METRIC_STATE_BYTES, NULL, NULL, (double)status.bytes);
 	metric_set(health->rt->metrics, METRIC_STATE_MAX, NULL, NULL, (double)quota);

@@ -132,7 +132,7 @@ static void
 shut_down(void *data)
 {
 	UNUSED(data);
-	IGNORE_RESULT(kill(getpid(), SIGTERM));
+	(void)kill(getpid(), SIGTERM);
 }
 
 /* Shuts down after this member was removed from the cluster. A follower's refusal can
@@ -174,7 +174,7 @@ on_data_lost(const char *reason, void *data)
 		log_error("local data is unusable, resynchronizing from the leader: reason=%s "
 			  "old_data=%s/before",
 		    reason, replica->rt->config->data_dir);
-	IGNORE_RESULT(sleep(1)); /* slows down a restart loop */
+	(void)sleep(1); /* slows down a restart loop */
 	restart(data);
 }
 
@@ -206,7 +206,7 @@ build_entry(const struct cluster_command commands[], size_t n, struct buf *entry
 			str_from(bytes + SUBJECT_SIZE, commands[i].len - SUBJECT_SIZE)))
 			break;
 		if (!is_for_decisions && !has_subject(&commands[i], STATE_SUBJECT_NONE))
-			IGNORE_RESULT(map_put(&subjects, subject, replica));
+			(void)map_put(&subjects, subject, replica);
 	}
 	assert(i > 0);
 	map_fini(&subjects);
@@ -501,7 +501,7 @@ propose_first_entry(struct replica *replica)
 		.args = wire_object(arena,
 		    ARGS_FIELDS(raise_format, .format = value_int(FORMAT_FIRST))) };
 
-	IGNORE_RESULT(replica_submit(replica, &command, on_first_entry_applied, NULL, NULL));
+	(void)replica_submit(replica, &command, on_first_entry_applied, NULL, NULL);
 	arena_free(arena);
 }
 
@@ -601,7 +601,7 @@ on_damage(const char *reason, void *data)
 
 	if (!replica->verified)
 		return;
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", replica->rt->config->data_dir));
+	(void)snprintf(dir, sizeof(dir), "%s/state", replica->rt->config->data_dir);
 	if (store_set_aside(dir, &diag) == OK)
 		log_error(
 		    "the database is damaged, and the next start rebuilds it from the Raft log; "
@@ -633,7 +633,7 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index, struct
 	replica->verified = e == OK;
 	if (e != ERR_CORRUPT)
 		return e;
-	IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));
+	(void)snprintf(reason, sizeof(reason), "%s", diag->text);
 	return err_set(diag, e, "%s " STATE_CORRUPT " (%s)", dir, reason);
 }
 
@@ -655,13 +655,13 @@ record_version(const char *dir, enum err e, struct diag *diag)
 	struct buf text = { 0 };
 	char path[PATH_MAX], own[VERSION_BYTES_MAX], reason[DIAG_TEXT_MAX];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/version", dir));
-	IGNORE_RESULT(snprintf(own, sizeof(own), "%s\n", program_version()));
-	IGNORE_RESULT(file_read_regular(path, VERSION_BYTES_MAX, &text, NULL));
+	(void)snprintf(path, sizeof(path), "%s/version", dir);
+	(void)snprintf(own, sizeof(own), "%s\n", program_version());
+	(void)file_read_regular(path, VERSION_BYTES_MAX, &text, NULL);
 	if (e == OK && !str_eq_c(buf_str(&text), own)) {
 		e = file_write_atomic(path, own, strlen(own), diag);
 	} else if (e == ERR_VERSION && text.len > 1 && !str_eq_c(buf_str(&text), own)) {
-		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));
+		(void)snprintf(reason, sizeof(reason), "%s", diag->text);
 		e = err_set(diag, e, "%s; use regentd %.*s, which wrote this directory", reason,
 		    (int)text.len - 1, text.data);
 	}
@@ -705,7 +705,7 @@ replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *dat
 	replica = mem_zalloc(sizeof(*replica));
 	replica->rt = rt;
 	/* The state has its own directory, because it and Raft each lock theirs. */
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->data_dir));
+	(void)snprintf(dir, sizeof(dir), "%s/state", config->data_dir);
 	e = open_state(replica, dir, &options.applied_index, diag);
 	if (e == OK)
 		load_deny_list(replica);

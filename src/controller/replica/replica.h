@@ -44,7 +44,7 @@ typedef void replica_opened_fn(struct replica *replica, void *data);
 /* Opens and verifies the state, opens the history and starts Raft. The replica
  * lives until the process exits. Returns ERR_CORRUPT for a damaged state and
  * ERR_VERSION for a newer data format. */
-MUST_CHECK enum err replica_open(const struct runtime *rt, replica_opened_fn *before_raft,
+[[nodiscard]] enum err replica_open(const struct runtime *rt, replica_opened_fn *before_raft,
     void *data, struct replica **ret, struct diag *diag);
 
 /* Registers a copy of `subscriber`. Subscribers are called in registration
@@ -53,10 +53,10 @@ void replica_subscribe(struct replica *replica, const struct replica_subscriber 
 
 /* Sets the local data aside so that the member resynchronizes from the leader.
  * The member must not be running. */
-MUST_CHECK enum err replica_rejoin(const struct controller_config *config, struct diag *diag);
+[[nodiscard]] enum err replica_rejoin(const struct controller_config *config, struct diag *diag);
 
 /* Prepares the data directory of a member that joins an existing cluster. */
-MUST_CHECK enum err replica_join(const struct controller_config *config, struct diag *diag);
+[[nodiscard]] enum err replica_join(const struct controller_config *config, struct diag *diag);
 
 /* Re-executes the process after a short delay that lets pending responses go
  * out. */
@@ -70,7 +70,7 @@ typedef void replica_done_fn(enum err e, const struct state_result *result, void
 
 /* Proposes a command. If the result is OK, `done` is called exactly once.
  * Returns ERR_INVAL, ERR_LIMIT, ERR_REFUSED, ERR_NOTLEADER or ERR_BUSY otherwise. */
-MUST_CHECK enum err replica_submit(struct replica *replica, const struct state_command *command,
+[[nodiscard]] enum err replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag);
 
 /* A position in the log. An entry that only adds to the history keeps the revision, so a
@@ -96,7 +96,7 @@ void replica_wait(struct replica *replica, struct replica_position position, uns
 
 /* Opens a read snapshot of the applied state, which the caller closes with
  * state_view_close(). Thread-safe. */
-MUST_CHECK enum err replica_open_view(const struct replica *replica, struct state_view **ret,
+[[nodiscard]] enum err replica_open_view(const struct replica *replica, struct state_view **ret,
     struct diag *diag);
 
 /* Returns the last applied revision. */

@@ -145,7 +145,7 @@ get_rollout(struct live_rollouts *set, struct str scope)
 		memcpy(rollout->scope, scope.p, scope.len);
 		rollout->set = set;
 		rollout->analysis = rollout_analysis_new();
-		IGNORE_RESULT(map_put(&set->by_scope, str_from_c(rollout->scope), rollout));
+		(void)map_put(&set->by_scope, str_from_c(rollout->scope), rollout);
 	}
 	return rollout;
 }
@@ -189,7 +189,7 @@ remove_ended(struct live_rollouts *set)
 
 		if (rollout->snapshot == set->snapshot)
 			continue;
-		IGNORE_RESULT(map_delete(&set->by_scope, entry->key));
+		(void)map_delete(&set->by_scope, entry->key);
 		rollout_free(rollout);
 	}
 }
@@ -263,7 +263,7 @@ get_other_policy(struct live_rollout *rollout, const struct rollout_catalog *cat
 	if (other == NULL) {
 		other = mem_zalloc(sizeof(*other) + scope.len + 1);
 		memcpy(other->scope, scope.p, scope.len);
-		IGNORE_RESULT(map_put(&rollout->policies, str_from_c(other->scope), other));
+		(void)map_put(&rollout->policies, str_from_c(other->scope), other);
 	}
 	if (strcmp(other->catalog_digest, catalog->digest) == 0)
 		return other->policy;

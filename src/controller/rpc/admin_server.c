@@ -83,10 +83,10 @@ static const struct net_stream_config admin_stream = {
 static void
 session_send_limit(struct value id, const char *reason, struct buf *bytes)
 {
-	IGNORE_RESULT(wire_encode_fields(WIRE_RESPONSE,
+	(void)wire_encode_fields(WIRE_RESPONSE,
 	    WIRE_FIELDS(response, .id = id, .code = value_string_c(err_name(ERR_LIMIT)),
 		.text = value_string_c(reason)),
-	    STR(""), bytes, NULL));
+	    STR(""), bytes, NULL);
 }
 
 static void
@@ -523,7 +523,7 @@ session_open(struct net_stream *stream, void *data)
 	    rbac_require_any_role(admin->replica, &session->principal, &diag) != OK) {
 		session_reject(session, diag.text);
 	} else if (session->remote) { /* TLS has authenticated the client */
-		IGNORE_RESULT(session_admit(session));
+		(void)session_admit(session);
 	}
 }
 

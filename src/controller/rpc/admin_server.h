@@ -9,7 +9,7 @@ struct admin_server;
 
 /* Listens on the admin socket and, if configured, on the admin address. The
  * server lives until the process exits. */
-MUST_CHECK enum err admin_server_open(const struct runtime *rt, struct replica *replica,
+[[nodiscard]] enum err admin_server_open(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct admin_server **ret, struct diag *diag);
 
 /* Closes the listeners. */
@@ -25,4 +25,4 @@ typedef enum err request_follow_fn(struct request *request, struct state_view *v
 void request_follow(struct request *request, request_follow_fn *fn, uint64_t since);
 
 /* Validates the addresses as admin_server_open() does, without binding them. */
-MUST_CHECK enum err admin_server_check(const struct controller_config *config, struct diag *diag);
+[[nodiscard]] enum err admin_server_check(const struct controller_config *config, struct diag *diag);

@@ -7,7 +7,7 @@
 
 /* Returns ERR_DENIED unless agents need the request's command with these arguments. The caller is
  * an agent, whose region is checked elsewhere. */
-MUST_CHECK enum err agent_access_check(struct request *request, struct diag *diag);
+[[nodiscard]] enum err agent_access_check(struct request *request, struct diag *diag);
 
 /* Returns true if all that `bundle delete` would remove from the request's namespace is the work of
  * the caller or of its failover group. That excludes a user's version and a polled source. */

@@ -126,7 +126,7 @@ request_fail(struct request *request, enum err code, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	request_fail_text(request, code, text);
 }
@@ -628,10 +628,10 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len, struct clust
 		return;
 	}
 	wire_forward_read(message.fields, &msg);
-	IGNORE_RESULT(snprintf(caller.name, sizeof(caller.name), STR_FMT, STR_ARG(msg.principal)));
+	(void)snprintf(caller.name, sizeof(caller.name), STR_FMT, STR_ARG(msg.principal));
 	if (msg.groups.len != 0)
-		IGNORE_RESULT(snprintf(caller.groups, sizeof(caller.groups), STR_FMT,
-		    STR_ARG(msg.groups)));
+		(void)snprintf(caller.groups, sizeof(caller.groups), STR_FMT,
+		    STR_ARG(msg.groups));
 	caller.owner = str_eq_c(msg.role, "admin");
 	request_set_principal(request, &caller);
 	request->principal = msg.principal; /* an agent's name can be longer */

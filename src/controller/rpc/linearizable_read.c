@@ -158,7 +158,7 @@ on_read_index(enum err e, const unsigned char *bytes, size_t len, void *data)
 	if (e == OK && message.type == WIRE_FORWARDED)
 		wire_forwarded_read(message.fields, &msg);
 	e = str_eq_c(msg.code, "OK") ? OK : ERR_NOLEADER;
-	IGNORE_RESULT(value_to_u64(msg.result, &index));
+	(void)value_to_u64(msg.result, &index);
 	arena_free(arena);
 	batch_complete(rpc, e, (struct replica_position){ msg.revision, index });
 }

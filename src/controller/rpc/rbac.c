@@ -32,11 +32,11 @@ format_user_name(const struct runtime *rt, uid_t uid, char ret[PRINCIPAL_NAME_MA
 	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 && found != NULL &&
 	    strlen(found->pw_name) <= NAME_ID_BYTES &&
 	    name_is_valid(NAME_TEXT, str_from_c(found->pw_name)))
-		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%s@%" PRIu64, found->pw_name,
-		    rt->config->id));
+		(void)snprintf(ret, PRINCIPAL_NAME_MAX, "%s@%" PRIu64, found->pw_name,
+		    rt->config->id);
 	else
-		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%u@%" PRIu64, (unsigned)uid,
-		    rt->config->id));
+		(void)snprintf(ret, PRINCIPAL_NAME_MAX, "%u@%" PRIu64, (unsigned)uid,
+		    rt->config->id);
 }
 
 static void
@@ -80,7 +80,7 @@ principal_from_http(const struct runtime *rt, const struct http_principal *clien
 	else if (client->local)
 		principal_from_uid(rt, client->uid, ret);
 	else if (client->certified && client->identity.kind == PKI_OPERATOR)
-		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", client->identity.name));
+		(void)snprintf(ret->name, sizeof(ret->name), "%s", client->identity.name);
 	return ret->name[0] != '\0';
 }
 
@@ -98,7 +98,7 @@ principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
 		if (identity->kind != PKI_OPERATOR)
 			return err_set(diag, ERR_DENIED,
 			    "the certificate is not an operator certificate");
-		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", identity->name));
+		(void)snprintf(ret->name, sizeof(ret->name), "%s", identity->name);
 		return OK;
 	}
 	if (net_stream_credentials(stream, &uid, &gid, &pid) != OK)

@@ -17,7 +17,7 @@ struct rpc_principal {
 /* Identifies the peer of an admin connection by its certificate or socket
  * credentials. Returns ERR_DENIED if it is neither an operator nor a local
  * user. */
-MUST_CHECK enum err principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
+[[nodiscard]] enum err principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
     struct rpc_principal *ret, struct diag *diag);
 
 /* Identifies the user of a verified OIDC token. */
@@ -30,7 +30,7 @@ void principal_from_agent(struct str agent, struct rpc_principal *ret);
 bool principal_has_expired(const struct rpc_principal *principal);
 
 /* Returns ERR_DENIED, with advice, if the principal has no role anywhere. */
-MUST_CHECK enum err rbac_require_any_role(const struct replica *replica,
+[[nodiscard]] enum err rbac_require_any_role(const struct replica *replica,
     const struct rpc_principal *principal, struct diag *diag);
 
 /* Identifies an HTTP or gRPC client. Returns false if it has no OIDC token,
@@ -51,7 +51,7 @@ const struct state_access *rbac_load(const struct replica *replica,
 /* Loads request->access, and checks that the caller may run the command with
  * these arguments. Returns ERR_DENIED, naming the required role, if not. Streams
  * call it again to notice revoked roles. */
-MUST_CHECK enum err rbac_authorize(struct request *request, struct diag *diag);
+[[nodiscard]] enum err rbac_authorize(struct request *request, struct diag *diag);
 
 /* Returns false if the caller's role for the command covers `region` only through a
  * namespace of all regions. Such a team could otherwise use up the cluster's regions. */
@@ -70,5 +70,5 @@ enum scope_level rbac_outermost_level(const struct request *request);
 /* Checks that putting `spec` at the request's key neither reads nor disturbs an
  * object that is outside the caller's roles. Returns ERR_DENIED if it does. Adds
  * `yield_name` to the arguments unless the caller is an author of the whole region. */
-MUST_CHECK enum err rbac_authorize_spec(struct request *request, enum state_table table,
+[[nodiscard]] enum err rbac_authorize_spec(struct request *request, enum state_table table,
     struct value spec, struct diag *diag);

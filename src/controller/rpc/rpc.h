@@ -194,7 +194,7 @@ void request_propose(struct request *request, enum state_command_kind kind, stru
 void request_add_note(struct request *request, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 /* Returns ERR_INVAL, naming the field, if the argument `value` is absent. */
-MUST_CHECK enum err request_require(struct str value, const char *name, struct diag *diag);
+[[nodiscard]] enum err request_require(struct str value, const char *name, struct diag *diag);
 
 /* Opens a snapshot of the local state. On failure, fails the request and
  * returns NULL. For a read command, the view lists only what the caller may see.
@@ -210,7 +210,7 @@ size_t request_limit(const struct request *request, size_t fallback);
 unsigned request_remaining_ms(const struct request *request);
 
 /* Encodes the request, with `args` as its arguments, as a message for a peer. */
-MUST_CHECK enum err request_encode(const struct request *request, struct value args,
+[[nodiscard]] enum err request_encode(const struct request *request, struct value args,
     struct buf *ret, struct diag *diag);
 
 /* Lets `member` answer the request and relays its response. A returned cursor

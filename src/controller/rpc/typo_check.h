@@ -6,7 +6,7 @@
 
 /* Returns ERR_REFUSED if `region` is unknown while other regions are in use,
  * unless the request has the `create_region` argument. */
-MUST_CHECK enum err typo_check_region(struct request *request, struct str region,
+[[nodiscard]] enum err typo_check_region(struct request *request, struct str region,
     struct diag *diag);
 
 /* Adds a note if `scope` is a namespace without any target or circuit. A team may well write its

@@ -14,12 +14,12 @@ struct credentials {
 /* Opens the configured PKI directory. The caller closes the result, which is
  * NULL if no directory is configured. Returns ERR_INVAL if the certificate is
  * not this member's. */
-MUST_CHECK enum err credentials_load(const struct controller_config *config, struct pki **ret_pki,
+[[nodiscard]] enum err credentials_load(const struct controller_config *config, struct pki **ret_pki,
     struct diag *diag);
 
 /* Sets rt->pki and rt->proxy, and watches the certificate files. Calls
  * `on_reload` on the event loop thread whenever a certificate was loaded. */
-MUST_CHECK enum err credentials_open(struct credentials *credentials, struct runtime *rt,
+[[nodiscard]] enum err credentials_open(struct credentials *credentials, struct runtime *rt,
     net_fn *on_reload, void *data, struct diag *diag);
 
 /* Returns the certificate's expiry as an RFC 3339 string in `arena`, or

@@ -10,7 +10,7 @@ struct oidc_endpoints {
 };
 
 /* Validates the oidc keys. Returns ERR_INVAL with the name of the key. */
-MUST_CHECK enum err oidc_config_check(const struct oidc_config *oidc, struct diag *diag);
+[[nodiscard]] enum err oidc_config_check(const struct oidc_config *oidc, struct diag *diag);
 
 /* Starts loading the provider's keys, or returns NULL without oidc-issuer. The
  * result lives until the process exits. */
@@ -18,7 +18,7 @@ struct oidc *oidc_start(const struct runtime *rt);
 
 /* Verifies a token with the cached keys, and never waits for the provider.
  * Returns ERR_NOTFOUND if it is not a JWT of the issuer, or else ERR_DENIED. */
-MUST_CHECK enum err oidc_authenticate(struct oidc *oidc, struct str token, struct http_user *ret,
+[[nodiscard]] enum err oidc_authenticate(struct oidc *oidc, struct str token, struct http_user *ret,
     struct diag *diag);
 
 /* Returns the endpoints, which `oidc` owns. */

@@ -28,7 +28,7 @@ struct str oidc_get_string(struct value object, const char *name);
 
 /* Replaces `keys` with the public signature keys of a JWKS. Other keys are
  * skipped (RFC 7517, 5). Returns ERR_INVAL or ERR_LIMIT with `keys` unchanged. */
-MUST_CHECK enum err oidc_keys_load(struct oidc_keys *keys, struct str json, struct diag *diag);
+[[nodiscard]] enum err oidc_keys_load(struct oidc_keys *keys, struct str json, struct diag *diag);
 
 /* Frees the keys. */
 void oidc_keys_fini(struct oidc_keys *keys);
@@ -36,10 +36,10 @@ void oidc_keys_fini(struct oidc_keys *keys);
 /* Verifies `token` at the Unix time `now_ns`, and stores its user. Returns
  * ERR_NOTFOUND if it is not a JWT of the configured issuer, ERR_STALE if none
  * of `keys` signed it, and otherwise ERR_DENIED. Errors never quote the token. */
-MUST_CHECK enum err oidc_token_verify(const struct oidc_config *config,
+[[nodiscard]] enum err oidc_token_verify(const struct oidc_config *config,
     const struct oidc_keys *keys, struct str token, int64_t now_ns, struct http_user *ret,
     struct diag *diag);
 
 /* Does the part of oidc_token_verify() that follows the signature check. */
-MUST_CHECK enum err oidc_claims_verify(const struct oidc_config *config, struct value claims,
+[[nodiscard]] enum err oidc_claims_verify(const struct oidc_config *config, struct value claims,
     int64_t now_ns, struct http_user *ret, struct diag *diag);

@@ -18,7 +18,7 @@ region_limit_record(const struct runtime *rt, struct str scope, enum limit_id id
 	/* A report can contain any key. */
 	if (!name_is_valid(NAME_ID, region_key_name(scope)))
 		scope = region_key_region(scope);
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(scope)));
+	(void)snprintf(name, sizeof(name), STR_FMT, STR_ARG(scope));
 	limit_reached_in(id, scope);
 	metric_set(rt->metrics, METRIC_REGION_LIMITED_AT, name, limit_infos[id].name,
 	    (double)(clock_wall_ns() / NS_PER_S));

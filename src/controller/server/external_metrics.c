@@ -135,10 +135,10 @@ desired_http_status(enum err code, const char *text, struct value row, uint64_t 
 	if (code == OK)
 		code = desired_read(row, ret, diag);
 	else if (code == ERR_NOLEADER || code == ERR_TIMEOUT)
-		IGNORE_RESULT(err_set(diag, code,
-		    "the Regent controllers have no quorum: see `regent cluster status`"));
+		(void)err_set(diag, code,
+		    "the Regent controllers have no quorum: see `regent cluster status`");
 	else
-		IGNORE_RESULT(err_set(diag, code, "%s", text));
+		(void)err_set(diag, code, "%s", text);
 	switch (code) {
 	case OK:
 		return 200;

@@ -183,7 +183,7 @@ get_http_role(void *owner, const struct pki_identity *identity)
 
 	if (identity->kind == PKI_MEMBER)
 		return HTTP_VIEWER;
-	IGNORE_RESULT(snprintf(principal.name, sizeof(principal.name), "%s", identity->name));
+	(void)snprintf(principal.name, sizeof(principal.name), "%s", identity->name);
 	return identity->kind == PKI_OPERATOR &&
 		rbac_highest_role(server->replica, &principal) != NULL ?
 	    HTTP_VIEWER :

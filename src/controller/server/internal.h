@@ -24,7 +24,7 @@ struct api_server {
 struct http_listener_config api_server_auth_config(struct api_server *server, const char *address);
 
 /* Starts the HTTP listener, if one is configured. */
-MUST_CHECK enum err api_server_listen_http(struct api_server *server, struct diag *diag);
+[[nodiscard]] enum err api_server_listen_http(struct api_server *server, struct diag *diag);
 
 /* Starts the gRPC listener, if one is configured. */
-MUST_CHECK enum err api_server_listen_grpc(struct api_server *server, struct diag *diag);
+[[nodiscard]] enum err api_server_listen_grpc(struct api_server *server, struct diag *diag);

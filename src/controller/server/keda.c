@@ -220,7 +220,7 @@ stream_start(struct keda_call *keda, struct value row, uint64_t desired)
 		return;
 	}
 	row_object_ref_read(row, &ref);
-	IGNORE_RESULT(snprintf(keda->key, sizeof(keda->key), STR_FMT, STR_ARG(ref.key)));
+	(void)snprintf(keda->key, sizeof(keda->key), STR_FMT, STR_ARG(ref.key));
 	keda->timer = net_timer_new(keda->server->rt->loop, stream_poll, keda);
 	net_timer_start(keda->timer, STREAM_MS, STREAM_MS);
 	stream_send(keda, desired != 0);

@@ -8,7 +8,7 @@
 /* Parses a ScaledObjectRef into a target key. Region, kind and target come from
  * the trigger metadata, the namespace from the ScaledObject, and the target
  * defaults to its name. Returns ERR_INVAL for a malformed message. */
-MUST_CHECK enum err keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag);
+[[nodiscard]] enum err keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag);
 
 /* Handles GetMetricSpec: one metric, with a target of 1 per replica. */
 void keda_get_metric_spec(struct grpc_call *call, struct str message);

@@ -138,9 +138,9 @@ region_refresh(struct opa_api *api, struct state_view *view, struct str name, st
 
 	if (served == NULL) {
 		served = mem_zalloc(sizeof(*served));
-		IGNORE_RESULT(snprintf(served->name, sizeof(served->name), STR_FMT, STR_ARG(name)));
+		(void)snprintf(served->name, sizeof(served->name), STR_FMT, STR_ARG(name));
 		served->opa = new_engine(api, served->name);
-		IGNORE_RESULT(map_put(&api->regions, str_from_c(served->name), served));
+		(void)map_put(&api->regions, str_from_c(served->name), served);
 	}
 	e = state_catalog(view, outer_scopes, arena, &catalog, diag);
 	if (e == OK)
@@ -214,7 +214,7 @@ opa_api_has_bundle(struct opa_api *api)
 	if (replica_open_view(api->replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
-	IGNORE_RESULT(list_regions(view, arena, &active_regions, NULL));
+	(void)list_regions(view, arena, &active_regions, NULL);
 	arena_free(arena);
 	state_view_close(view);
 	return active_regions.n > 0;
@@ -328,8 +328,8 @@ refresh_log_policy(struct opa_api *api, struct str region, struct diag *diag)
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	IGNORE_RESULT(snprintf(api->logged_region, sizeof(api->logged_region), STR_FMT,
-	    STR_ARG(region)));
+	(void)snprintf(api->logged_region, sizeof(api->logged_region), STR_FMT,
+	    STR_ARG(region));
 	api->logged_ns = clock_mono_ns();
 	return OK;
 }
@@ -481,8 +481,8 @@ opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 	api->rpc = rpc;
 	api->decision_logger = log;
 	api->policies = policy_cache_new();
-	IGNORE_RESULT(snprintf(api->id, sizeof(api->id), "%llu",
-	    (unsigned long long)rt->config->id));
+	(void)snprintf(api->id, sizeof(api->id), "%llu",
+	    (unsigned long long)rt->config->id);
 	MUST(pthread_mutex_init(&api->lock, NULL) == 0);
 	if (log != NULL || rt->config->http_address[0] != '\0')
 		api->server = opa_server_new(rt->loop, API_THREADS,

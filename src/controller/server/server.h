@@ -11,7 +11,7 @@ struct api_server;
 
 /* Listens on the HTTP and gRPC addresses that are configured. The server lives
  * until the process exits. */
-MUST_CHECK enum err api_server_open(const struct runtime *rt, struct replica *replica,
+[[nodiscard]] enum err api_server_open(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct dashboard *dashboard, struct enrollment *enrollment,
     struct opa_api *opa_api, const struct health *health, struct api_server **ret,
     struct diag *diag);

@@ -55,8 +55,8 @@ void
 block_file_path(const struct block_store *blocks, unsigned width_s, int64_t start_s,
     char path[BLOCK_PATH_MAX])
 {
-	IGNORE_RESULT(snprintf(path, BLOCK_PATH_MAX, "%s/%u-%lld", blocks->dir, width_s,
-	    (long long)start_s));
+	(void)snprintf(path, BLOCK_PATH_MAX, "%s/%u-%lld", blocks->dir, width_s,
+	    (long long)start_s);
 }
 
 static int
@@ -168,7 +168,7 @@ apply_retention(struct block_store *blocks, uint64_t more)
 static void
 set_dir(struct block_store *blocks, const char *data_dir)
 {
-	IGNORE_RESULT(snprintf(blocks->dir, sizeof(blocks->dir), "%s/slots", data_dir));
+	(void)snprintf(blocks->dir, sizeof(blocks->dir), "%s/slots", data_dir);
 }
 
 uint64_t
@@ -274,9 +274,9 @@ replace_open(struct block_store *blocks, struct buf *records)
 	static const char end[BLOCK_HEADER_SIZE];
 	char path[BLOCK_PATH_MAX];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/open", blocks->dir));
+	(void)snprintf(path, sizeof(path), "%s/open", blocks->dir);
 	buf_add(records, end, sizeof(end));
-	IGNORE_RESULT(write_file(blocks, OPEN, path, buf_str(records)));
+	(void)write_file(blocks, OPEN, path, buf_str(records));
 }
 
 /* Writing */
@@ -294,7 +294,7 @@ write_span(struct block_store *blocks, int64_t start_s, unsigned width_s, bool f
 		span.known_s += window_store_interval_coverage(store, s);
 	if (span.known_s != 0 &&
 	    (!fresh || window_store_write_block(store, &span, true, buf) == 0) && always)
-		IGNORE_RESULT(window_store_write_block(store, &span, false, buf));
+		(void)window_store_write_block(store, &span, false, buf);
 	windows_unlock(blocks->windows);
 }
 
@@ -540,7 +540,7 @@ load_recent(struct block_store *blocks)
 	size_t n = block_store_list_files(blocks, &files), i, read = 0;
 	char path[BLOCK_PATH_MAX];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/open", blocks->dir));
+	(void)snprintf(path, sizeof(path), "%s/open", blocks->dir);
 	read_path(blocks, OPEN, path, blocks->now_s - LOAD_SPAN_S);
 	for (i = n; i-- > 0;) {
 		int64_t back = read < 2 ?

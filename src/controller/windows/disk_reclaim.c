@@ -35,7 +35,7 @@ reserve_bytes(const struct replica *replica)
 	struct state_view *view;
 
 	if (replica_open_view(replica, &view, NULL) == OK) {
-		IGNORE_RESULT(state_status(view, &status, NULL));
+		(void)state_status(view, &status, NULL);
 		state_view_close(view);
 	}
 	return LOG_RESERVE_BYTES + STATE_COPIES * (status.bytes + status.restore_bytes);

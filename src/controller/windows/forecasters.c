@@ -45,7 +45,7 @@ forecasters_acquire(struct forecasters *set, struct state_view *view, struct str
 		entry->key = mem_memdup0(key.p, key.len);
 		entry->forecaster = forecaster_new();
 		restore(entry, view, arena);
-		IGNORE_RESULT(map_put(&set->by_key, str_from(entry->key, key.len), entry));
+		(void)map_put(&set->by_key, str_from(entry->key, key.len), entry);
 	}
 	entry->job = job;
 }
@@ -82,7 +82,7 @@ forecasters_sweep(struct forecasters *set, uint64_t job)
 
 		if (entry->job == job)
 			continue;
-		IGNORE_RESULT(map_delete(&set->by_key, slot->key));
+		(void)map_delete(&set->by_key, slot->key);
 		mem_free(entry->forecaster);
 		mem_free(entry->key);
 		mem_free(entry);

@@ -27,7 +27,7 @@ get_or_add(struct map *map, struct str key)
 	}
 	observed = mem_zalloc(sizeof(*observed));
 	observed->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(map, str_from(observed->key, key.len), observed));
+	(void)map_put(map, str_from(observed->key, key.len), observed);
 	return observed;
 }
 
@@ -73,8 +73,8 @@ observed_replicas_update(struct map *map, struct str agent, struct value list, i
 		if (report.sampled != observed->sampled || !str_eq_c(agent, observed->agent))
 			reset_samples(observed, report.sampled);
 		if (!verified) {
-			IGNORE_RESULT(snprintf(observed->agent, sizeof(observed->agent), STR_FMT,
-			    STR_ARG(agent)));
+			(void)snprintf(observed->agent, sizeof(observed->agent), STR_FMT,
+			    STR_ARG(agent));
 			observed->verified_ns = wall_ns;
 		}
 		if (observed->at_ns != 0 &&
@@ -183,7 +183,7 @@ observed_replicas_expire(struct map *map, int64_t wall_ns)
 
 		if (MAX(observed->at_ns, observed->last_run.at_ns) >= old_ns)
 			continue;
-		IGNORE_RESULT(map_delete(map, e->key));
+		(void)map_delete(map, e->key);
 		buf_fini(&observed->samples);
 		mem_free(observed->key);
 		mem_free(observed);

@@ -198,7 +198,7 @@ read_result(struct query *query, const struct http_reply *reply)
 		query->outcome = isnan(query->times.newest) ? PROMQL_NOTHING : PROMQL_NUMBER;
 		error[0] = '\0';
 	}
-	IGNORE_RESULT(redact_urls(error));
+	(void)redact_urls(error);
 	utf8_sanitize(error);
 	query->error = error[0] == '\0' ? NULL : arena_strdup(query->round->arena, error);
 	if (query->error != NULL)
@@ -286,7 +286,7 @@ on_response(void *owner, const struct http_reply *reply)
 	if (query->diagnosis != NULL && !round->prometheus->rt->stopping &&
 	    clock_wall_ns() - round->tick_ns < DIAGNOSIS_MS * NS_PER_MS &&
 	    (next = promql_diagnosis_query(query->diagnosis)) != NULL)
-		IGNORE_RESULT(send_text(query, str_from_c(next)));
+		(void)send_text(query, str_from_c(next));
 	round_send(round);
 }
 

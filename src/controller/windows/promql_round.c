@@ -22,8 +22,8 @@ get_or_add_queue(struct round *round, struct str region, const struct prometheus
 	queue->server = server;
 	fair_queue_init(&queue->turns);
 	queue->url = arena_strndup(round->arena, server->url.p, server->url.len);
-	IGNORE_RESULT(http_service_read(server->description, PROMETHEUS_SERVICE_FLAGS, round->arena,
-	    &queue->access, &queue->failure));
+	(void)http_service_read(server->description, PROMETHEUS_SERVICE_FLAGS, round->arena,
+	    &queue->access, &queue->failure);
 	avec_push(round->arena, &round->queues, queue);
 	return queue;
 }
@@ -95,7 +95,7 @@ query_share(struct round *round, struct query fields)
 	fields.group = fields.queue->group;
 	query = query_add(round, &fields);
 	if (query != NULL)
-		IGNORE_RESULT(map_put(&fields.queue->by_text, fields.text, query));
+		(void)map_put(&fields.queue->by_text, fields.text, query);
 	return query;
 }
 
@@ -180,7 +180,7 @@ bind_histogram(struct round *round, struct str key, const struct row_target_spec
 	fields.source = call_source_new(arena, &h, value_copy(arena, spec->dialect));
 	binding = bind_query(round, key, STR(""), with_kind(round, fields, CALL_QUERY_ALL),
 	    str_from_c(call_query_timed(arena, fields.source)), false);
-	IGNORE_RESULT(scaling_spec_slo(spec, &binding.slo_ms, &budget));
+	(void)scaling_spec_slo(spec, &binding.slo_ms, &budget);
 	return binding;
 }
 
@@ -293,8 +293,8 @@ round_collect(struct round *round, struct state_view *view)
 	if (round->is_idle_poll)
 		add_idle_queries(round, view);
 	else
-		IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET, add_target_queries, round,
-		    &diag));
+		(void)table_scan(view, STATE_TABLE_TARGET, add_target_queries, round,
+		    &diag);
 	add_lookback_queries(round);
 }
 

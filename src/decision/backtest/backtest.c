@@ -112,8 +112,8 @@ set_query_result(struct backtest_target *target, struct str encoded)
 		target->query_arena = arena_new();
 	arena_reset(target->query_arena);
 	target->queried = VALUE_UNDEF;
-	IGNORE_RESULT(value_from_msgpack(target->query_arena, encoded, &msgpack_limits_default,
-	    &target->queried, NULL));
+	(void)value_from_msgpack(target->query_arena, encoded, &msgpack_limits_default,
+	    &target->queried, NULL);
 }
 
 /* Applies the logged changes up to a tick. */
@@ -169,7 +169,7 @@ record_divergence(struct backtest_target *target, int64_t tick_ns, const struct 
 	*last = (struct backtest_divergence){ .tick_ns = tick_ns,
 		.baseline = target->baseline.replicas,
 		.candidate = target->candidate.replicas };
-	IGNORE_RESULT(snprintf(last->reason, sizeof(last->reason), "%s", buf_cstr(&text)));
+	(void)snprintf(last->reason, sizeof(last->reason), "%s", buf_cstr(&text));
 	utf8_sanitize(last->reason);
 	buf_fini(&text);
 	if (target->n_divergences++ == 0)
@@ -488,7 +488,7 @@ target_init(struct backtest *c, struct backtest_target *target, struct value row
 	target->recorded.points = backtest_points_new(c->arena);
 	target->candidate.points = backtest_points_new(c->arena);
 	target->baseline.points = backtest_points_new(c->arena);
-	IGNORE_RESULT(map_put(&c->targets_by_key, target->key, target));
+	(void)map_put(&c->targets_by_key, target->key, target);
 }
 
 enum err
@@ -586,7 +586,7 @@ policies_of(struct backtest *c, struct compilation *compilation, struct scope sc
 		policies->baseline = compile(c, compilation, compilation->layers->baseline, scope);
 		policies->candidate = compile(c, compilation, compilation->layers->candidate,
 		    scope);
-		IGNORE_RESULT(map_put(&compilation->by_scope, name, policies));
+		(void)map_put(&compilation->by_scope, name, policies);
 	}
 	return *policies;
 }

@@ -107,7 +107,7 @@ struct backtest;
 
 /* Creates a backtest, which the caller frees. It borrows `targets`, an array of
  * state rows. Returns ERR_LIMIT above BACKTEST_TARGETS_MAX. */
-MUST_CHECK enum err backtest_new(const struct backtest_options *options, struct value targets,
+[[nodiscard]] enum err backtest_new(const struct backtest_options *options, struct value targets,
     struct backtest **ret, struct diag *diag);
 
 /* Frees a backtest; the argument may be NULL. */
@@ -115,11 +115,11 @@ void backtest_free(struct backtest *backtest);
 /* Adds circuits, borrowed like the targets. Each is evaluated as if it were
  * closed, because the outcome of rejected calls is unknown. Returns ERR_LIMIT
  * above BACKTEST_TARGETS_MAX. */
-MUST_CHECK enum err backtest_add_circuits(struct backtest *backtest, struct value circuits,
+[[nodiscard]] enum err backtest_add_circuits(struct backtest *backtest, struct value circuits,
     struct diag *diag);
 /* Adds a history row: a decision or a checkpoint. Deleted targets are ignored.
  * Returns ERR_LIMIT if the change log is full. */
-MUST_CHECK enum err backtest_add_history(struct backtest *backtest, struct value row,
+[[nodiscard]] enum err backtest_add_history(struct backtest *backtest, struct value row,
     struct diag *diag);
 /* Returns true if `key` is a target for which no decision has been added yet. */
 bool backtest_lacks_decision(const struct backtest *backtest, struct str key);
@@ -140,7 +140,7 @@ void backtest_begin(struct backtest *backtest, const struct policy *baseline,
     const struct policy *candidate);
 /* Ingests complete metric blocks and evaluates the ticks before them. Returns
  * ERR_CORRUPT for a truncated or unexpected block. */
-MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest, struct str records,
+[[nodiscard]] enum err backtest_add_metrics(struct backtest *backtest, struct str records,
     struct diag *diag);
 
 /* Returns false once `should_continue` has, which makes the result partial. */

@@ -33,7 +33,7 @@ struct change_log { /* Zero-initialize before use. */
 void change_log_fini(struct change_log *log);
 /* Appends a copy of `change`. An out-of-order change gets the time of the
  * previous one. Returns ERR_LIMIT above CHANGE_LOG_BYTES_MAX. */
-MUST_CHECK enum err change_log_add(struct change_log *log, const struct change *change,
+[[nodiscard]] enum err change_log_add(struct change_log *log, const struct change *change,
     struct diag *diag);
 /* Removes the next change, which is valid until the next call. Returns false if
  * the log is empty or the change is later than `until_s`. */

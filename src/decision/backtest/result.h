@@ -21,7 +21,7 @@ struct backtest_result {
 void backtest_result_encode(const struct backtest *backtest, bool has_circuits, struct buf *out);
 
 /* Decodes an untrusted result in `arena`. Returns ERR_SYNTAX or ERR_LIMIT if it is malformed. */
-MUST_CHECK enum err backtest_result_decode(struct arena *arena, struct str bytes,
+[[nodiscard]] enum err backtest_result_decode(struct arena *arena, struct str bytes,
     struct backtest_result *ret, struct diag *diag);
 
 /* Lists in `arena` the targets whose counts differ, longest divergence first, and returns their

@@ -125,7 +125,7 @@ struct value breaker_memory_value(struct arena *arena, const struct breaker *bre
 /* Decodes the internal state into `breaker`, keeping its public fields.
  * Undefined or damaged fields read as zero. Returns ERR_VERSION for an unknown
  * format. */
-MUST_CHECK enum err breaker_memory_read(struct value value, struct breaker *breaker,
+[[nodiscard]] enum err breaker_memory_read(struct value value, struct breaker *breaker,
     struct diag *diag);
 
 struct breaker_permit { /* The probes that one agent may admit. */

@@ -463,7 +463,7 @@ observe_tick(struct breaker_ctx *m)
 			end_rule(m);
 		return;
 	}
-	IGNORE_RESULT(policy_wants_open(m, &verdict, &sudden));
+	(void)policy_wants_open(m, &verdict, &sudden);
 	if (m->ret->outcome == POLICY_DEFINED &&
 	    !breaker_verdict_opens(&verdict, m->breaker->source))
 		breaker_close(m, m->input->cause(m->input->ctx, verdict.source, ""));
@@ -551,7 +551,7 @@ breaker_decide(struct arena *arena, const struct breaker_input *input, struct br
 		if (breaker->state == ROW_OPEN && breaker->scheduled_ns != 0)
 			outage_tick(&m);
 		else if (!input->local && !is_held_by_verdict(&m))
-			IGNORE_RESULT(outage_begin(&m));
+			(void)outage_begin(&m);
 	} else if (!input->local || input->rule.ignores_calls) {
 		state_tick(&m);
 		announce_rule(&m);

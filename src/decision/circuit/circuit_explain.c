@@ -234,8 +234,8 @@ circuit_explain_strategy(const struct circuit_ctx *d)
 	struct breaker_verdict verdict = { .source = d->breaker.source };
 
 	if (d->breaker.state == ROW_CLOSED)
-		IGNORE_RESULT(evaluate_circuit_policy(&object,
-		    input_circuit(&object, &d->stats, d->streak, &d->previous), &verdict));
+		(void)evaluate_circuit_policy(&object,
+		    input_circuit(&object, &d->stats, d->streak, &d->previous), &verdict);
 	if (verdict.source == VERDICT_RULE)
 		return "as_written, because a `trip` rule has opened the circuit";
 	if (breaker_strategy(&d->settings, verdict.source) != d->settings.strategy)

@@ -147,7 +147,7 @@ admits_run(const struct policy *policy, struct pipeline_local local, uint32_t ru
 	local.errors = run;
 	local.is_worst_case = true;
 	local.outcome = POLICY_FAILED;
-	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, settings, now_ns, arena));
+	(void)pipeline_local_allows_trip(policy, &local, settings, now_ns, arena);
 	arena_free(arena);
 	return local.outcome == POLICY_DEFINED ? local.admit >= 1 : otherwise;
 }

@@ -59,4 +59,4 @@ void forecaster_encode(const struct forecaster *forecaster, struct buf *out);
 
 /* Restores a checkpoint into a new forecaster. Returns ERR_CORRUPT, and changes
  * nothing, if it is damaged or has an unknown format. */
-MUST_CHECK enum err forecaster_decode(struct forecaster *forecaster, struct str text);
+[[nodiscard]] enum err forecaster_decode(struct forecaster *forecaster, struct str text);

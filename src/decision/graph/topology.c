@@ -54,7 +54,7 @@ index_service(struct call_graph_builder *builder, struct candidate *target, stru
 
 	if (providers == NULL) {
 		providers = arena_zalloc(builder->arena, sizeof(*providers));
-		IGNORE_RESULT(map_put(&builder->services, key, providers));
+		(void)map_put(&builder->services, key, providers);
 	}
 	avec_push(builder->arena, &providers->list, target);
 }
@@ -71,7 +71,7 @@ add_target(struct call_graph_builder *builder, struct value row)
 	target->metric_key = tick_metric_key(arena, target->key, stored.spec.service);
 	target->depends_on = value_copy(arena, stored.spec.depends_on);
 	target->caller_namespaces = value_copy(arena, stored.spec.caller_namespaces);
-	IGNORE_RESULT(map_put(&builder->targets, target->key, target));
+	(void)map_put(&builder->targets, target->key, target);
 	index_service(builder, target, region_key_object_name(target->key));
 	if (stored.spec.service.len != 0 &&
 	    !str_eq(stored.spec.service, region_key_object_name(target->key)))
@@ -87,8 +87,8 @@ add_circuit(struct call_graph_builder *builder, struct value row)
 	row_circuit_read(row, &stored);
 	service = stored.spec.service.len != 0 ? stored.spec.service :
 						 region_key_object_name(stored.key);
-	IGNORE_RESULT(map_put(&builder->circuits, str_copy(builder->arena, stored.key),
-	    service_key(builder->arena, stored.key, service)));
+	(void)map_put(&builder->circuits, str_copy(builder->arena, stored.key),
+	    service_key(builder->arena, stored.key, service));
 }
 
 void
@@ -106,7 +106,7 @@ get_node(struct call_graph *graph, struct candidate *target)
 		target->node = arena_zalloc(graph->arena, sizeof(*target->node));
 		target->node->key = str_copy(graph->arena, target->key);
 		target->node->metric_key = str_copy(graph->arena, target->metric_key);
-		IGNORE_RESULT(map_put(&graph->by_key, target->node->key, target->node));
+		(void)map_put(&graph->by_key, target->node->key, target->node);
 		avec_push(graph->arena, &graph->nodes, target->node);
 	}
 	return target->node;
@@ -166,7 +166,7 @@ add_edge(struct call_graph *graph, struct call_graph_builder *builder, struct ca
 	}
 	edge.callee_key = edge.callee != NULL ? edge.callee->key : str_copy(graph->arena, key);
 	avec_push(graph->arena, &caller->edges, edge);
-	IGNORE_RESULT(map_put(&builder->n_edges, scope, (void *)(n_edges + 1)));
+	(void)map_put(&builder->n_edges, scope, (void *)(n_edges + 1));
 }
 
 /* A circuit may protect something that Regent does not scale, so it need not lead to a target. */

@@ -235,7 +235,7 @@ keep_existing(const struct budget *budget)
 	double spare = budget->highest_max - start_at(budget, approved_floor_goal);
 
 	spare = fill_by_priority(budget, granted_goal, existing_demand_goal, spare);
-	IGNORE_RESULT(fill_by_priority(budget, existing_goal, NULL, spare));
+	(void)fill_by_priority(budget, existing_goal, NULL, spare);
 	for (size_t i = 0; i < budget->shares.n; i++)
 		budget->shares.items[i]->kept = budget->shares.items[i]->replicas;
 }
@@ -250,7 +250,7 @@ entitle(const struct budget *budget)
 		double spare = budget->max - start_at(budget, floor_goal);
 
 		spare = fill_by_priority(budget, kept_goal, demand_goal, spare);
-		IGNORE_RESULT(fill_by_priority(budget, entitled_goal, NULL, spare));
+		(void)fill_by_priority(budget, entitled_goal, NULL, spare);
 	}
 	for (size_t i = 0; i < budget->shares.n; i++) {
 		struct budget_share *s = budget->shares.items[i];
@@ -374,7 +374,7 @@ grant(const struct budget *budget)
 		spare -= (claim->held + s->replicas - MIN(s->replicas, claim->size)) * weight(s);
 	}
 	spare = fill_by_priority(budget, allowed_floor_goal, NULL, spare);
-	IGNORE_RESULT(fill_by_priority(budget, allowed_goal, NULL, spare));
+	(void)fill_by_priority(budget, allowed_goal, NULL, spare);
 	for (size_t i = 0; i < budget->shares.n; i++) {
 		struct budget_share *s = budget->shares.items[i];
 

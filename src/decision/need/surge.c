@@ -86,13 +86,13 @@ target_apply_surge(struct target_ctx *d)
 
 	if (!allows_surge(d))
 		return false;
-	IGNORE_RESULT(window_store_surge(object->tick->windows,
+	(void)window_store_surge(object->tick->windows,
 	    tick_metric_key(object->arena, object->key, object->service), object_tick_s(object),
-	    &surge));
+	    &surge);
 	is_paused = rule_acts(CONTROL_RULE_SURGE_PAUSE,
 	    object->tick->tick_ns < d->memory->pause.until_ns);
 	if (!is_paused && target_surge_obstacle(d, true) == NULL) {
-		IGNORE_RESULT(raise_gauges(&d->windows->short_window, &surge));
+		(void)raise_gauges(&d->windows->short_window, &surge);
 		d->has_gauge_surge = raise_gauges(&d->windows->long_window, &surge);
 	}
 	if (!is_paused)

@@ -35,7 +35,7 @@ struct pipeline_replay_result {
 /* Replays a history entry with its original `policy`, which is NULL if there
  * was none. The entry is treated as untrusted. Returns ERR_NOTFOUND if it has
  * no recording, and ERR_INVAL if it has no tick. */
-MUST_CHECK enum err pipeline_replay(const struct policy *policy, struct value entry,
+[[nodiscard]] enum err pipeline_replay(const struct policy *policy, struct value entry,
     struct arena *arena, struct pipeline_replay_result *ret, struct diag *diag);
 
 /* Policy tests */
@@ -84,7 +84,7 @@ struct pipeline_tester;
 /* Creates a tester that holds a reference to `policy`. `scaling` and `circuit`
  * are the entry points, such as "data.scaling". The tester is immutable and can
  * be shared by threads. Compile errors are added to `errors`. */
-MUST_CHECK enum err pipeline_tester_new(struct rego_policy *policy, const char *scaling,
+[[nodiscard]] enum err pipeline_tester_new(struct rego_policy *policy, const char *scaling,
     const char *circuit, struct pipeline_tester **ret, struct rego_errors *errors);
 
 /* Makes the tested bundle that of `scope`, before the first test. It then runs under those layers

@@ -25,7 +25,7 @@ series_check_keys(const struct series *s, uint32_t i, struct value object, const
 			nearest_try(&nearest, str_from_c(*name));
 		if (*name != NULL)
 			continue;
-		IGNORE_RESULT(nearest_fail(&nearest, "key", &cause));
+		(void)nearest_fail(&nearest, "key", &cause);
 		return series_fail(s, i, arena_printf(s->arena, "%s: %s", where, cause.text));
 	}
 	return OK;

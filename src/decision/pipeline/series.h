@@ -71,19 +71,19 @@ series_fail(const struct series *s, uint32_t i, const char *problem)
 
 /* Checks that `object`, the part `where` of step `i`, is an object with no key outside the
  * NULL-terminated `names`. Returns ERR_INVAL with the nearest name. */
-MUST_CHECK enum err series_check_keys(const struct series *s, uint32_t i, struct value object,
+[[nodiscard]] enum err series_check_keys(const struct series *s, uint32_t i, struct value object,
     const char *where, const char *const *names);
 
 /* Runs tick `i` on `entry`, a step as described for pipeline_tester, and stores its result
  * in *ret. Returns ERR_INVAL for a malformed step. */
-MUST_CHECK enum err series_tick(struct series *s, uint32_t i, struct value entry,
+[[nodiscard]] enum err series_tick(struct series *s, uint32_t i, struct value entry,
     struct value *ret);
 
 /* Circuits */
 
 /* Initializes a closed circuit. Returns ERR_INVAL if its scope is "agent". */
-MUST_CHECK enum err series_circuit_begin(struct series *s);
+[[nodiscard]] enum err series_circuit_begin(struct series *s);
 
 /* Implements series_tick() for a circuit. */
-MUST_CHECK enum err series_circuit_tick(struct series *s, uint32_t i,
+[[nodiscard]] enum err series_circuit_tick(struct series *s, uint32_t i,
     const struct row_test_step *step, struct value *ret);

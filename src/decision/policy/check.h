@@ -19,9 +19,9 @@ struct policy_check {
 
 /* Checks `rego`, which was compiled from the policies and the tests of `bundle`. Only the entry
  * points and the data of `bundle` are read. Returns ERR_REFUSED if it finds an error. */
-MUST_CHECK enum err policy_check_compiled(const struct rego_policy *rego,
+[[nodiscard]] enum err policy_check_compiled(const struct rego_policy *rego,
     const struct bundle *bundle, const struct policy_check *check);
 
 /* Compiles `bundle`, and checks its manifest and its rules. Returns ERR_SYNTAX or ERR_REFUSED. */
-MUST_CHECK enum err policy_check_sources(const struct bundle *bundle,
+[[nodiscard]] enum err policy_check_sources(const struct bundle *bundle,
     const struct policy_check *check);

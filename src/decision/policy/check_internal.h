@@ -205,5 +205,5 @@ void check_budget(struct analysis *a, const struct definition *definition);
 
 /* Checks the names and constants in all definitions of the rule `settings` at `path`. Returns
  * ERR_REFUSED with the file and line. */
-MUST_CHECK enum err check_settings_rule(struct analysis *a, const struct ast_list *path,
+[[nodiscard]] enum err check_settings_rule(struct analysis *a, const struct ast_list *path,
     struct diag *diag);

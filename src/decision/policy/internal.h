@@ -111,7 +111,7 @@ struct layer *layer_new(const struct catalog_bundle *source);
 
 /* Compiles `bundle` into a new layer, which then does not reference it. `external` may be
  * undefined, and must outlive the layer. Fails like policy_new(). */
-MUST_CHECK enum err layer_compile(struct layer *layer, const struct bundle *bundle,
+[[nodiscard]] enum err layer_compile(struct layer *layer, const struct bundle *bundle,
     struct value external, struct rego_errors *errors, struct diag *diag);
 
 /* Drops a reference, and frees the layer with the last one. Accepts NULL. */
@@ -120,11 +120,11 @@ void layer_unref(struct layer *layer);
 /* The steps of layer_compile(), for tests in Rego, which supply their own modules and data. */
 
 /* Parses data.regent into the setting layers. Returns ERR_INVAL with the path of a bad value. */
-MUST_CHECK enum err layer_read_settings(struct layer *layer, struct diag *diag);
+[[nodiscard]] enum err layer_read_settings(struct layer *layer, struct diag *diag);
 void layer_free_settings(struct layer *layer);
 
 /* Compiles the queries for the given entry points. Compile errors are added to `errors`. */
-MUST_CHECK enum err layer_prepare(struct layer *layer, const char *scaling, const char *circuit,
+[[nodiscard]] enum err layer_prepare(struct layer *layer, const char *scaling, const char *circuit,
     struct rego_errors *errors);
 void layer_free_queries(struct layer *layer);
 

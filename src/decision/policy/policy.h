@@ -56,7 +56,7 @@ struct policy;
 /* Compiles a bundle outside a cluster into a policy, which the caller frees. Returns ERR_SYNTAX
  * with `errors`, whose arena the caller provides, or ERR_INVAL with `diag` for
  * invalid settings. */
-MUST_CHECK enum err policy_new(const struct bundle *bundle, struct policy **ret,
+[[nodiscard]] enum err policy_new(const struct bundle *bundle, struct policy **ret,
     struct rego_errors *errors, struct diag *diag);
 
 /* Frees a policy; `policy` may be NULL. */
@@ -112,11 +112,11 @@ const struct rule_set *policy_rule_set(const struct policy *policy);
 
 /* Validates a spec and its settings before it is committed. Returns ERR_INVAL with the
  * offending key, and suggests the closest name for an unknown key. */
-MUST_CHECK enum err policy_check_spec(enum row_object kind, struct value spec, struct diag *diag);
+[[nodiscard]] enum err policy_check_spec(enum row_object kind, struct value spec, struct diag *diag);
 
 /* Likewise validates the spec in a policy test or a simulation, which may omit required fields
  * and have those of test_scenario.def. Allocates in `arena`. */
-MUST_CHECK enum err policy_check_test_spec(struct arena *arena, enum row_object kind,
+[[nodiscard]] enum err policy_check_test_spec(struct arena *arena, enum row_object kind,
     struct value spec, struct diag *diag);
 
 /* Returns the random seed for evaluating an object at a tick. */
@@ -148,7 +148,7 @@ bool policy_has_verdict(const struct policy *policy);
  * *ret_reason to its reason in `arena`, or to NULL. Each layer supplies its own data. A package
  * with any failing rule for circuits exempts nothing. Without a match, returns the error of such a
  * package. `policy` may be NULL. */
-MUST_CHECK enum err policy_find_exemption(const struct policy *policy, enum scope_level least_level,
+[[nodiscard]] enum err policy_find_exemption(const struct policy *policy, enum scope_level least_level,
     const struct rego_eval *eval, struct arena *arena, const char **ret_reason, struct diag *diag);
 /* Returns true if `deny`, the value of that rule, is true or a set with any message. */
 bool policy_denies(struct value deny);

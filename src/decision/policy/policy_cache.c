@@ -106,7 +106,7 @@ get_document(struct loader *loader, struct str sha256, struct document **ret)
 		arena_free(arena);
 		return e;
 	}
-	IGNORE_RESULT(map_put(&loader->cache->documents, document->sha256, document));
+	(void)map_put(&loader->cache->documents, document->sha256, document);
 	*ret = document;
 	return OK;
 }
@@ -264,7 +264,7 @@ get_layer(struct policy_cache *cache, const struct layer_source *source, struct 
 		load_layer(&loader, source, layer);
 		if (loader.may_succeed_later)
 			return layer;
-		IGNORE_RESULT(map_put(&cache->layers, layer_key(layer->arena, source), layer));
+		(void)map_put(&cache->layers, layer_key(layer->arena, source), layer);
 	}
 	atomic_fetch_add(&layer->refs, 1);
 	return layer;
@@ -338,7 +338,7 @@ blob_set_add(struct blob_set *set, struct str sha256, struct str bytes)
 {
 	struct str key = str_from(arena_strndup(set->arena, sha256.p, sha256.len), sha256.len);
 
-	IGNORE_RESULT(map_put(&set->blobs, key, arena_memdup(set->arena, &bytes, sizeof(bytes))));
+	(void)map_put(&set->blobs, key, arena_memdup(set->arena, &bytes, sizeof(bytes)));
 }
 
 static enum err

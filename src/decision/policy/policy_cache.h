@@ -56,7 +56,7 @@ void policy_cache_sweep(struct policy_cache *cache);
 /* Builds the data.external that the bundle of `scope` reads, for code that compiles a bundle
  * with its tests. The result is in `arena`, and borrows from the cache until its next sweep.
  * Returns the error of `reader`, or ERR_SYNTAX. */
-MUST_CHECK enum err policy_cache_external(struct policy_cache *cache, const struct catalog *catalog,
+[[nodiscard]] enum err policy_cache_external(struct policy_cache *cache, const struct catalog *catalog,
     struct scope scope, struct blob_reader reader, struct arena *arena, struct value *ret,
     struct diag *diag);
 
@@ -72,7 +72,7 @@ void blob_set_add(struct blob_set *set, struct str sha256, struct str bytes);
 
 /* Reads into the set what the policies of `scope`, and of all scopes within it, need. Returns the
  * first error of `reader`. */
-MUST_CHECK enum err blob_set_fill(struct blob_set *set, const struct catalog *catalog,
+[[nodiscard]] enum err blob_set_fill(struct blob_set *set, const struct catalog *catalog,
     struct scope scope, struct blob_reader reader, struct diag *diag);
 
 /* Returns a reader that borrows `set`, and fails with ERR_NOTFOUND for any other blob. */

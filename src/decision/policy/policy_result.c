@@ -411,7 +411,7 @@ find_comparisons(const struct object *object, struct value input,
 	struct breaker_verdict verdict;
 	enum policy_outcome outcome;
 
-	IGNORE_RESULT(evaluate_default(&scratch, input, &verdict.open, &found[0]));
+	(void)evaluate_default(&scratch, input, &verdict.open, &found[0]);
 	outcome = evaluate_written(&scratch, input, &verdict);
 	if (outcome != POLICY_DEFINED)
 		return outcome == POLICY_UNDEFINED ? 1 : 0;

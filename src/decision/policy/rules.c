@@ -468,7 +468,7 @@ rule_builtin_errors(const struct rule *rule, struct rego_eval eval, struct arena
 	struct rego_results solutions;
 
 	eval.builtin_errors = &errors;
-	IGNORE_RESULT(rego_eval(rule->query, &eval, scratch, &solutions, &fatal));
+	(void)rego_eval(rule->query, &eval, scratch, &solutions, &fatal);
 	arena_free(scratch);
 	return errors;
 }

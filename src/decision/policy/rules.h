@@ -148,7 +148,7 @@ bool rule_module_is_composable(const struct ast_module *module);
 /* Finds and compiles the rules of `rego`, which must outlive the set. They have the level of a
  * region. Returns ERR_SYNTAX and appends to `errors` if there are more than RULES_MAX. Call
  * rule_set_fini() in either case. */
-MUST_CHECK enum err rule_set_init(struct rule_set *set, struct rego_policy *rego,
+[[nodiscard]] enum err rule_set_init(struct rule_set *set, struct rego_policy *rego,
     struct rego_errors *errors);
 
 /* Appends the rules of one bundle to `all` as those of `layer`, which must be inner to the layers
@@ -193,7 +193,7 @@ struct budget_terms { /* The value of a `budget` rule. */
 
 /* Parses {max, weight, priority}. A negative `max` is read as 0, and *ret_is_negative is then set.
  * A weight of 0 stays 0. Returns ERR_INVAL with a text such as "a value of type string". */
-MUST_CHECK enum err budget_terms_parse(struct value value, struct budget_terms *ret,
+[[nodiscard]] enum err budget_terms_parse(struct value value, struct budget_terms *ret,
     bool *ret_is_negative, struct diag *diag);
 
 struct rule_match {

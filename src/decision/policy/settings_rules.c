@@ -19,7 +19,7 @@ duration_ns(struct value duration)
 {
 	int64_t ns = 0;
 
-	IGNORE_RESULT(duration_read_ns(duration, "", 0, INT64_MAX, &ns, NULL));
+	(void)duration_read_ns(duration, "", 0, INT64_MAX, &ns, NULL);
 	return ns;
 }
 
@@ -83,8 +83,8 @@ merge_members(struct arena *arena, const struct call_field *parent, struct value
 		const struct call_field *field = NULL;
 
 		if (parent == NULL || parent->type == CALL_FIELD_GROUP)
-			IGNORE_RESULT(call_settings_check_field(parent == NULL ? "" : parent->name,
-			    name, VALUE_UNDEF, &field, NULL));
+			(void)call_settings_check_field(parent == NULL ? "" : parent->name,
+			    name, VALUE_UNDEF, &field, NULL);
 		if (field != NULL &&
 		    (field->type == CALL_FIELD_GROUP || field->type == CALL_FIELD_MAP))
 			v = merge_members(arena, field, before, v, winner);

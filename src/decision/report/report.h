@@ -111,5 +111,5 @@ void report_add(struct report *report, struct str record);
 
 /* Builds the document of `regent report --json` in `arena`. Call it once. Returns
  * ERR_LIMIT for too many targets. */
-MUST_CHECK enum err report_finish(struct report *report, struct arena *arena, struct value *ret,
+[[nodiscard]] enum err report_finish(struct report *report, struct arena *arena, struct value *ret,
     struct diag *diag);

@@ -96,7 +96,7 @@ get_target(struct report *r, struct str key)
 		return NULL;
 	t = arena_zalloc(r->arena, sizeof(*t));
 	t->key = str_from(arena_strndup(r->arena, key.p, key.len), key.len);
-	IGNORE_RESULT(map_put(&r->by_key, t->key, t));
+	(void)map_put(&r->by_key, t->key, t);
 	avec_push(r->arena, &r->targets, t);
 	return t;
 }
@@ -203,7 +203,7 @@ void
 report_add(struct report *r, struct str record)
 {
 	/* A malformed record leaves a gap, which the coverage shows. */
-	IGNORE_RESULT(rollup_decode(record, add_rollup, r));
+	(void)rollup_decode(record, add_rollup, r);
 }
 
 /* The document */

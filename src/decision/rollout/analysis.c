@@ -306,7 +306,7 @@ track(struct rollout_analysis *a, struct str key)
 		tracked = mem_zalloc(sizeof(*tracked) + key.len);
 		memcpy(tracked->key, key.p, key.len);
 		tracked->object.key = str_from(tracked->key, key.len);
-		IGNORE_RESULT(map_put(&a->objects, tracked->object.key, tracked));
+		(void)map_put(&a->objects, tracked->object.key, tracked);
 	}
 	return tracked;
 }
@@ -466,7 +466,7 @@ list_objects(struct rollout_analysis *a, struct findings *f)
 
 		/* The previous tick is the reference, so that a stall forgets nothing. */
 		if (a->judged_s - tracked->seen_s > FORGET_S) {
-			IGNORE_RESULT(map_delete(&a->objects, entry->key));
+			(void)map_delete(&a->objects, entry->key);
 			tracked_free(tracked);
 			continue;
 		}

@@ -104,7 +104,7 @@ get_entry(struct comparison *c, struct str key)
 	if (entry == NULL) {
 		entry = arena_zalloc(c->arena, sizeof(*entry));
 		entry->key = str_from(arena_strndup(c->arena, key.p, key.len), key.len);
-		IGNORE_RESULT(map_put(&c->by_key, entry->key, entry));
+		(void)map_put(&c->by_key, entry->key, entry);
 		avec_push(c->arena, &c->entries, entry);
 	}
 	return entry;
@@ -149,8 +149,8 @@ load_entry(struct comparison *c, struct value stored)
 		.at_s = row.at,
 		.baseline = row.current,
 		.candidate = row.candidate };
-	IGNORE_RESULT(snprintf(f->what, sizeof(f->what), STR_FMT, STR_ARG(row.field)));
-	IGNORE_RESULT(snprintf(f->summary, sizeof(f->summary), STR_FMT, STR_ARG(row.summary)));
+	(void)snprintf(f->what, sizeof(f->what), STR_FMT, STR_ARG(row.field));
+	(void)snprintf(f->summary, sizeof(f->summary), STR_FMT, STR_ARG(row.summary));
 	entry->status.changes = kinds[f->kind].change;
 }
 
@@ -330,7 +330,7 @@ finding_update(struct finding *f, const struct difference *d, enum difference_ki
 		(kind == f->kind && magnitude(a, b) <= magnitude(f->baseline, f->candidate))))
 		return;
 	*f = (struct finding){ .kind = kind, .at_s = tick_s, .baseline = a, .candidate = b };
-	IGNORE_RESULT(snprintf(f->what, sizeof(f->what), "%s", d->by_kind[kind].what));
+	(void)snprintf(f->what, sizeof(f->what), "%s", d->by_kind[kind].what);
 	difference_describe(d, kind, f->summary);
 }
 
@@ -511,9 +511,9 @@ dated_finding(const struct interval *interval)
 	size_t len = strlen(f.summary);
 
 	if (f.kind != DIFFERENCE_FAILURE)
-		IGNORE_RESULT(snprintf(f.summary + len, sizeof(f.summary) - len,
+		(void)snprintf(f.summary + len, sizeof(f.summary) - len,
 		    " for %llu %s from %02llu:%02llu UTC", s < 120 ? s : s / 60,
-		    s < 120 ? "s" : "min", from_s / 3600 % 24, from_s / 60 % 60));
+		    s < 120 ? "s" : "min", from_s / 3600 % 24, from_s / 60 % 60);
 	return f;
 }
 

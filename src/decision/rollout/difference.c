@@ -44,7 +44,7 @@ compare_failures(struct difference *d, enum tick_failure baseline, enum tick_fai
 	d->failures[SIDE_CANDIDATE] = candidate;
 	if (candidate == TICK_OK || candidate == TICK_CANCELLED)
 		return;
-	IGNORE_RESULT(snprintf(d->error, sizeof(d->error), "%s", text));
+	(void)snprintf(d->error, sizeof(d->error), "%s", text);
 	utf8_sanitize(d->error);
 	if (is_error(candidate) ? !is_error(baseline) :
 				  baseline == TICK_OK && d->kind == ROW_TARGET)
@@ -63,8 +63,8 @@ compare_packages(struct difference *d, const struct rule_results *baseline,
 		    rule_results_has_failed(baseline, &failure->origin))
 			continue;
 		d->failures[SIDE_CANDIDATE] = TICK_ERROR;
-		IGNORE_RESULT(snprintf(d->error, sizeof(d->error), ORIGIN_FMT ": %s",
-		    ORIGIN_ARG(failure->origin), failure->text));
+		(void)snprintf(d->error, sizeof(d->error), ORIGIN_FMT ": %s",
+		    ORIGIN_ARG(failure->origin), failure->text);
 		utf8_sanitize(d->error);
 		set_values(d, DIFFERENCE_FAILURE, "failure", 0, 1);
 		return;
@@ -344,10 +344,10 @@ difference_set_settings(struct difference *d, const char *changes)
 			length = i;
 			omitted++;
 		}
-	IGNORE_RESULT(snprintf(d->settings, sizeof(d->settings), "%.*s", length, changes));
+	(void)snprintf(d->settings, sizeof(d->settings), "%.*s", length, changes);
 	if (omitted != 0)
-		IGNORE_RESULT(snprintf(d->settings + length, sizeof(d->settings) - (size_t)length,
-		    ", and %d more", omitted));
+		(void)snprintf(d->settings + length, sizeof(d->settings) - (size_t)length,
+		    ", and %d more", omitted);
 }
 
 static void
@@ -395,7 +395,7 @@ difference_describe(const struct difference *d, enum difference_kind kind,
 		if (strstr(d->settings, ", ") != NULL)
 			buf_printf(&text, " (%s)", d->settings);
 	}
-	IGNORE_RESULT(snprintf(ret, DIFFERENCE_TEXT_MAX, "%s", buf_cstr(&text)));
+	(void)snprintf(ret, DIFFERENCE_TEXT_MAX, "%s", buf_cstr(&text));
 	utf8_sanitize(ret);
 	buf_fini(&text);
 }

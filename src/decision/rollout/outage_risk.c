@@ -204,7 +204,7 @@ request_conditions(const struct tick *tick, struct str key, const struct object_
 	enum err e = parse_term_text(arena, STR("input.request"), &unknown, &errors);
 
 	policy_breaker_settings(policy, key, version->spec, &settings);
-	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
+	(void)pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena);
 	if (e == OK)
 		e = rego_prepare(wanted.layer->rego, str_from_c(wanted.text),
 		    &(struct rego_options){ .partial_query = true }, &query, &errors);

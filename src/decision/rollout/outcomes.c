@@ -234,8 +234,8 @@ add_hanging_calls(struct outcome_object *object, const struct source *source, do
 	struct metric_flow flows[WINDOW_EXACT_S] = { { 0 } };
 	struct period hanging = { .value[FIGURE_ERRORS] = 1 };
 
-	IGNORE_RESULT(window_store_flow(source->windows, source->key, 0,
-	    object->sample_s - object->window_s, object->sample_s, flows));
+	(void)window_store_flow(source->windows, source->key, 0,
+	    object->sample_s - object->window_s, object->sample_s, flows);
 	for (unsigned i = 0; i < object->window_s; i++)
 		hanging.calls += (double)flows[i].admitted - (double)flows[i].ended;
 	hanging.n[FIGURE_ERRORS] = hanging.calls;
@@ -336,7 +336,7 @@ outcome_object_get(struct outcomes *o, struct str key)
 	object = mem_zalloc(sizeof(*object) + key.len + 1);
 	if (key.len != 0)
 		memcpy(object->key, key.p, key.len);
-	IGNORE_RESULT(map_put(&o->by_key, str_from(object->key, key.len), object));
+	(void)map_put(&o->by_key, str_from(object->key, key.len), object);
 	vec_push(&o->objects, object);
 	return object;
 }
@@ -435,7 +435,7 @@ mark_callers(struct outcomes *o)
 
 	for (size_t i = 0; i < o->objects.n; i++)
 		if (o->objects.items[i]->tested && o->objects.items[i]->kind == ROW_TARGET)
-			IGNORE_RESULT(map_put(&tested, service_key(o->objects.items[i]), NULL));
+			(void)map_put(&tested, service_key(o->objects.items[i]), NULL);
 	for (size_t i = 0; i < o->objects.n; i++) {
 		struct outcome_object *object = o->objects.items[i];
 
@@ -455,7 +455,7 @@ find_controls(const struct outcomes *o, bool late, const struct outcome_object *
 
 	for (size_t i = 0; i < o->objects.n; i++)
 		if (o->objects.items[i]->tested)
-			IGNORE_RESULT(map_put(&tested, service_key(o->objects.items[i]), NULL));
+			(void)map_put(&tested, service_key(o->objects.items[i]), NULL);
 	for (size_t i = 0; i < o->objects.n; i++) {
 		const struct outcome_object *object = o->objects.items[i];
 
@@ -584,7 +584,7 @@ forget_deleted(struct outcomes *o)
 			o->objects.items[n++] = object;
 			continue;
 		}
-		IGNORE_RESULT(map_delete(&o->by_key, str_from_c(object->key)));
+		(void)map_delete(&o->by_key, str_from_c(object->key));
 		mem_free(object);
 	}
 	o->objects.n = n;

@@ -53,7 +53,7 @@ stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket, dou
 	bucket.instance = bucket.endpoint = STR("");
 	bucket.latency = &latency;
 	bucket.n_latency = n_latencies != 0;
-	IGNORE_RESULT(window_store_add(s->windows,
+	(void)window_store_add(s->windows,
 	    &(struct metric_report){ .agent = str_from(&name, 1),
 		.region = STR(""),
 		.zone = STR(""),
@@ -61,7 +61,7 @@ stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket, dou
 		.seq = ++s->n_reports,
 		.buckets = &bucket,
 		.n_buckets = 1 },
-	    bucket.start_s + 1));
+	    bucket.start_s + 1);
 	s->result->fuel += REPORT_FUEL;
 }
 

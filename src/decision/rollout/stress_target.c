@@ -863,8 +863,8 @@ stress_target(struct stress *s)
 
 	model_init(&m, s);
 	/* A schedule in the spec needs a layer that outlives the tests. */
-	IGNORE_RESULT(setting_layer_new(ROW_TARGET,
-	    wire_get(s->specs[STRESS_CANDIDATE], "settings"), &layer, NULL));
+	(void)setting_layer_new(ROW_TARGET,
+	    wire_get(s->specs[STRESS_CANDIDATE], "settings"), &layer, NULL);
 	scale_settings_apply(&m.settings[STRESS_CANDIDATE], layer);
 	stress_idle(&m, now_s);
 	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)

@@ -41,7 +41,7 @@ keys_check(struct value row, const struct keys *keys, struct diag *diag)
 			nearest_try(&nearest, str_from_c(keys->names[i]));
 		if (i < keys->n)
 			continue;
-		IGNORE_RESULT(nearest_fail(&nearest, "key", &cause));
+		(void)nearest_fail(&nearest, "key", &cause);
 		return err_set(diag, ERR_INVAL, ": %s", cause.text);
 	}
 	return OK;

@@ -152,7 +152,7 @@ choice_parse(const struct setting_info *s, struct value v, int64_t *ret, struct 
 		}
 		nearest_try(&nearest, setting_choice(s, i));
 	}
-	IGNORE_RESULT(nearest_fail(&nearest, "value", &cause));
+	(void)nearest_fail(&nearest, "value", &cause);
 	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->choices, cause.text);
 }
 

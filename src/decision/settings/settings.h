@@ -125,7 +125,7 @@ struct value settings_schema(struct arena *arena, const struct setting_table *ta
 struct value bundle_settings_schema(struct arena *arena);
 
 /* Validates rollout rules, which may be undefined. Returns ERR_INVAL with the offending key. */
-MUST_CHECK enum err rollout_rules_validate(struct value rules, struct diag *diag);
+[[nodiscard]] enum err rollout_rules_validate(struct value rules, struct diag *diag);
 
 /* Sets all scaling settings to their defaults. */
 void scale_settings_init(struct scale_settings *settings);
@@ -139,7 +139,7 @@ struct setting_layer;
 /* Parses the object `map` into a new layer, which the caller frees. Undefined
  * and null give an empty layer. Loads time zones from disk. Returns ERR_INVAL
  * with the offending key, and suggests the closest name for an unknown key. */
-MUST_CHECK enum err setting_layer_new(enum row_object kind, struct value map,
+[[nodiscard]] enum err setting_layer_new(enum row_object kind, struct value map,
     struct setting_layer **ret, struct diag *diag);
 
 /* Frees a layer; `layer` may be NULL. */
@@ -158,7 +158,7 @@ enum { SETTING_LAYERS = 3 };
 void setting_keys(struct str key, struct str ret[SETTING_LAYERS]);
 
 /* Returns ERR_INVAL if a spec has a setting at its top level, and says where it belongs. */
-MUST_CHECK enum err setting_check_misplaced(enum row_object kind, struct value spec,
+[[nodiscard]] enum err setting_check_misplaced(enum row_object kind, struct value spec,
     struct diag *diag);
 
 /* Schedules. Times are in seconds since the epoch. */

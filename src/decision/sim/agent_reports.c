@@ -104,8 +104,8 @@ reporter_load(struct reporter *r, double cpu, int64_t start_s)
 {
 	/* Every agent reports the mean of all replicas. */
 	for (size_t i = 0; i < r->n_agents; i++)
-		IGNORE_RESULT(buckets_set_utilization(r->agents[i].buckets, r->keys[r->n_instances],
-		    cpu, -1, start_s));
+		(void)buckets_set_utilization(r->agents[i].buckets, r->keys[r->n_instances],
+		    cpu, -1, start_s);
 }
 
 static void
@@ -116,7 +116,7 @@ send_from_replica(struct reporter *r, uint64_t id, struct metric_report report, 
 	report.agent = str_from_c(instance_name(name, id));
 	report.epoch = 1;
 	report.seq = (uint64_t)start_s;
-	IGNORE_RESULT(window_store_add(r->windows, &report, start_s + 1));
+	(void)window_store_add(r->windows, &report, start_s + 1);
 }
 
 void
@@ -158,7 +158,7 @@ reporter_send(struct reporter *r, int64_t start_s)
 
 		/* A controller also drops a report that it cannot parse. */
 		if (e == OK)
-			IGNORE_RESULT(window_store_add(r->windows, &report, now_s));
+			(void)window_store_add(r->windows, &report, now_s);
 		arena_reset(r->scratch);
 	}
 }
@@ -172,7 +172,7 @@ reporter_announce(struct reporter *r, size_t agent, const struct metric_bucket *
 		.buckets = bucket,
 		.n_buckets = 1 };
 
-	IGNORE_RESULT(window_store_add(r->windows, &report, bucket->start_s));
+	(void)window_store_add(r->windows, &report, bucket->start_s);
 }
 
 bool
@@ -187,13 +187,13 @@ reporter_take_event(struct reporter *r)
 const char *
 agent_name(char name[SIM_NAME_SIZE], size_t i)
 {
-	IGNORE_RESULT(snprintf(name, SIM_NAME_SIZE, "a%zu", i));
+	(void)snprintf(name, SIM_NAME_SIZE, "a%zu", i);
 	return name;
 }
 
 const char *
 instance_name(char name[SIM_NAME_SIZE], size_t i)
 {
-	IGNORE_RESULT(snprintf(name, SIM_NAME_SIZE, "i-%zu", i));
+	(void)snprintf(name, SIM_NAME_SIZE, "i-%zu", i);
 	return name;
 }

@@ -422,7 +422,7 @@ regent_admits(void *rule, struct call *call)
 		client_breaker_begin_probe(&process->breaker, &r->trip_settings, r->loop->now_ms);
 		buckets_add_admitted(to.buckets, to.key, call->generation, 1, to.now_s);
 	} else {
-		IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &rejection, to.now_s));
+		(void)buckets_add_outcome(to.buckets, to.key, &rejection, to.now_s);
 		report_process(r, call, (struct trip_calls){ .rejected = 1 });
 	}
 	return admitted;
@@ -456,7 +456,7 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	int64_t now_ns = wall_ns(r->loop->now_ms);
 	struct agent_breaker *agent;
 
-	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
+	(void)buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s);
 	if (call->answered)
 		limiter_add_answered(&limit->limiter, 1, outcome.duration_ms, now_ns);
 	else

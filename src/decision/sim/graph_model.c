@@ -311,7 +311,7 @@ begin_second(struct graph_model *m, struct graph_service *s)
 			s->cached_work += added * e->call_s;
 		}
 		own.is_anonymous = true;
-		IGNORE_RESULT(send_load(m, e->cheap_requests, own));
+		(void)send_load(m, e->cheap_requests, own);
 		s->arrived += (unsigned)MIN(e->abandoned_requests, (double)GRAPH_MODEL_CALLS_MAX);
 		speed *= e->capacity;
 		blocked_s += e->blocks_s;

@@ -60,7 +60,7 @@ on_ended(void *ctx, const struct graph_service *s, bool ok, double latency_s, do
 	if (!is_reported(r, s))
 		return;
 	to = get_series(r, s);
-	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
+	(void)buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s);
 }
 
 /* Reports a scrape of the proxy, or the calls in flight of the service's middleware. */
@@ -209,7 +209,7 @@ evaluate_surge(struct run *r, struct str key, const struct tick *tick)
 	if (call_graph_begin_surge(r->graph, key, tick->tick_ns, &rest))
 		key = call_graph_next_surge(r->graph, tick->windows, &rest);
 	for (; key.len != 0; key = call_graph_next_surge(r->graph, tick->windows, &rest))
-		IGNORE_RESULT(evaluate(r, find_target(r, key), tick, NULL));
+		(void)evaluate(r, find_target(r, key), tick, NULL);
 }
 
 static enum err

@@ -210,7 +210,7 @@ void counter_source_add(struct counter_source *source, int64_t at_s,
     const struct worker_second *second, struct reporter *reporter);
 
 /* Implements sim_run_scenario() for a scenario with workers. */
-MUST_CHECK enum err worker_run(const struct sim_scenario *scenario,
+[[nodiscard]] enum err worker_run(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
 /* The graph model (graph_model.c) and its loop (graph_run.c) */
@@ -265,7 +265,7 @@ bool graph_model_step(struct graph_model *model);
 struct str sim_service_key(struct arena *arena, struct str name);
 
 /* Implements sim_run_scenario() for a scenario with services. */
-MUST_CHECK enum err graph_run(const struct sim_scenario *scenario,
+[[nodiscard]] enum err graph_run(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
 /* The load and the service of a trace run (trace_model.c) */
@@ -308,7 +308,7 @@ struct trace_agent *trace_agent_new(const struct sim_trace_options *options, uns
 /* Frees an agent. */
 void trace_agent_free(struct trace_agent *agent);
 /* Reports a step and runs the ticks in it. It implements trace_scaler.decide. */
-MUST_CHECK enum err trace_agent_decide(void *agent, const struct fluid_step *step,
+[[nodiscard]] enum err trace_agent_decide(void *agent, const struct fluid_step *step,
     unsigned *ret_desired, struct diag *diag);
 
 /* Breakers and autoscalers */
@@ -382,10 +382,10 @@ bool sim_object_event(struct sim_object *sim_object, int64_t at_ms,
     const struct pipeline_observed *observed, struct tick_result *ret);
 /* Returns ERR_EVAL if the policy or one of its packages has failed for the object `key`. A real
  * cluster would continue, but the policy's author needs to know. */
-MUST_CHECK enum err sim_check_result(const char *key, const struct tick_result *result,
+[[nodiscard]] enum err sim_check_result(const char *key, const struct tick_result *result,
     struct diag *diag);
 /* Runs the object's tick like driver_tick(), and returns the verdict of sim_check_result(). */
-MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
+[[nodiscard]] enum err sim_object_tick(struct sim_object *sim_object,
     const struct pipeline_observed *observed, struct tick_result *ret, struct diag *diag);
 /* Passes a change to the `decided` callback, if there is one. */
 void sim_object_notify(const struct sim_object *sim_object, int64_t at_s, const char *object,

@@ -67,7 +67,7 @@ regent_ended(void *scaler, const struct call *call, bool ok)
 		.count = 1,
 		.duration_ms = (double)(t->loop->now_ms - call->admitted_ms) };
 
-	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
+	(void)buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s);
 }
 
 /* A new leader continues from the forecaster's last checkpoint. Returns false while
@@ -80,7 +80,7 @@ begin_tick(struct target *t, int64_t at_s)
 	if (!sim_object_begin_tick(&t->object, at_s)) {
 		mem_free(t->forecaster);
 		t->forecaster = forecaster_new();
-		IGNORE_RESULT(forecaster_decode(t->forecaster, buf_str(&t->checkpoint)));
+		(void)forecaster_decode(t->forecaster, buf_str(&t->checkpoint));
 		return false;
 	}
 	if (value_defined(t->loop->queried))
@@ -138,7 +138,7 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, uns
 	if (at_s > TICK_LATE_S && (at_s - TICK_LATE_S) % TICK_SCALE_S == 0 && begin_tick(t, at_s) &&
 	    run_tick(t, at_s, &observed, diag) != OK)
 		return ERR_EVAL;
-	IGNORE_RESULT(sim_object_event(&t->object, at_s * 1000, &observed, &result));
+	(void)sim_object_event(&t->object, at_s * 1000, &observed, &result);
 	t->decided = t->object.driver.desired;
 	sim_object_notify(&t->object, at_s, "target", value_int(previous), value_int(t->decided));
 	return OK;

@@ -79,11 +79,11 @@ struct sim_scenarios {
  * scenario.def, `about` (a string), `events` (an array), `services` (an object), and the specs
  * `circuit` and `target`. Returns ERR_INVAL with the offending key and line, or
  * ERR_LIMIT above SIM_FILE_MAX. */
-MUST_CHECK enum err sim_scenarios_read(struct arena *arena, struct str text, const char *file,
+[[nodiscard]] enum err sim_scenarios_read(struct arena *arena, struct str text, const char *file,
     struct sim_scenarios *ret, struct diag *diag);
 /* Parses one scenario, named "test", from an object with those keys. Returns
  * ERR_INVAL with the offending key. */
-MUST_CHECK enum err sim_scenario_read(struct arena *arena, struct value v, struct sim_scenario *ret,
+[[nodiscard]] enum err sim_scenario_read(struct arena *arena, struct value v, struct sim_scenario *ret,
     struct diag *diag);
 
 /* Breakers and autoscalers */
@@ -211,7 +211,7 @@ struct sim_run_result {
 
 /* Runs the scenario. Returns ERR_EVAL if the policy fails, and ERR_LIMIT if the services of a call
  * graph multiply their calls beyond what can be simulated. */
-MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
+[[nodiscard]] enum err sim_run_scenario(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
 /* Running a load trace
@@ -243,7 +243,7 @@ struct sim_trace {
 
 /* Parses CSV with a header and rows "minute,load" into `arena`. Returns
  * ERR_INVAL or ERR_LIMIT with the offending line. */
-MUST_CHECK enum err sim_trace_read(struct arena *arena, struct str text, const char *file,
+[[nodiscard]] enum err sim_trace_read(struct arena *arena, struct str text, const char *file,
     struct sim_trace *ret, struct diag *diag);
 
 enum sim_trace_scaler {
@@ -280,7 +280,7 @@ struct sim_trace_result { /* Statistics of the scored period. */
 
 /* Runs the trace under one autoscaler. Returns ERR_INVAL for an option that is
  * out of range, and ERR_EVAL if the policy fails. */
-MUST_CHECK enum err sim_trace_run(const struct sim_trace *trace, enum sim_trace_scaler scaler,
+[[nodiscard]] enum err sim_trace_run(const struct sim_trace *trace, enum sim_trace_scaler scaler,
     const struct sim_trace_options *options, struct sim_trace_result *ret, struct diag *diag);
 
 /* Reporting a run */

@@ -34,7 +34,7 @@ target_spec(struct arena *arena, const struct sim_trace_options *options)
 	struct diag diag = { 0 };
 	struct value spec = VALUE_UNDEF;
 
-	IGNORE_RESULT(value_from_json(arena, str_from_c(text), &json_limits_default, &spec, &diag));
+	(void)value_from_json(arena, str_from_c(text), &json_limits_default, &spec, &diag);
 	return spec;
 }
 
@@ -120,9 +120,9 @@ trace_agent_decide(void *agent, const struct fluid_step *step, unsigned *ret_des
 		a->sim.now_ms = (at_s - 1) * 1000;
 		to = reporter_series(scaler_regent_reporter(a->scaler), 0, 0);
 		buckets_mark_counted(to.buckets, to.key, false, to.now_s);
-		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
+		(void)buckets_add_sums(to.buckets, to.key,
 		    &(struct metric_sums){ .requests = served + dropped, .errors = dropped },
-		    latency, n, to.now_s));
+		    latency, n, to.now_s);
 		e = scaler_regent.second(a->scaler, at_s, step->replicas, step->ready, ret_desired,
 		    diag);
 	}

@@ -221,7 +221,7 @@ run_hpa(const struct sim_trace *trace, const struct sim_trace_options *options, 
 
 	run_init(&r, trace, options);
 	h.model = sim_hpa_new(r.service.replicas.size, FLUID_REPLICAS_MAX, HPA_STABILIZATION_S);
-	IGNORE_RESULT(run_to_end(&r, (struct trace_scaler){ hpa_decide, &h }, &result, NULL));
+	(void)run_to_end(&r, (struct trace_scaler){ hpa_decide, &h }, &result, NULL);
 	sim_hpa_free(h.model);
 	result.utilization = utilization;
 	return result;

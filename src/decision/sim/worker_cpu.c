@@ -54,7 +54,7 @@ report_replica(struct cpu_source *c, size_t i, double cpu, int64_t at_s, struct 
 	if (i < n_shared) {
 		struct report_series to = reporter_series(reporter, i, 0);
 
-		IGNORE_RESULT(buckets_set_utilization(to.buckets, to.key, cpu, -1, to.now_s));
+		(void)buckets_set_utilization(to.buckets, to.key, cpu, -1, to.now_s);
 		return;
 	}
 	if (i - n_shared == c->agents.n)

@@ -88,9 +88,9 @@ report_calls(struct worker_metrics *m, struct reporter *reporter,
 		const struct hist_pair pair = { (uint16_t)hist_index(calls->latency_s * 1e6),
 			(uint32_t)n };
 
-		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
+		(void)buckets_add_sums(to.buckets, to.key,
 		    &(struct metric_sums){ .requests = n, .errors = calls->failed ? n : 0 }, &pair,
-		    1, to.now_s));
+		    1, to.now_s);
 	}
 	m->n_reported += all;
 }

@@ -164,7 +164,7 @@ call_count(const struct k8s_call *call, unsigned status)
 
 	if (metrics == NULL)
 		return;
-	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", status));
+	(void)snprintf(code, sizeof(code), "%u", status);
 	metric_add(metrics, METRIC_K8S_REQUESTS, verb, code, 1);
 	if (call->verb != K8S_WATCH)
 		metric_time(metrics, METRIC_K8S_TIME, verb, NULL, clock_mono_ns() - call->sent_ns);
@@ -231,7 +231,7 @@ request_page(struct k8s_call *call, unsigned n)
 
 	static_assert(K8S_PAGE_ITEMS >= 100 && K8S_PAGE_ITEMS <= 999, "is replaced in place");
 	call->page_items = MIN(n, (unsigned)K8S_PAGE_ITEMS);
-	IGNORE_RESULT(snprintf(limit, sizeof(limit), "?limit=%03u", call->page_items % 1000));
+	(void)snprintf(limit, sizeof(limit), "?limit=%03u", call->page_items % 1000);
 	memcpy(strchr(buf_cstr(&call->url), '?'), limit, sizeof(limit) - 1);
 	call_move(call, &call->queue->waiting);
 }

@@ -54,7 +54,7 @@ bool k8s_url_is_local(const char *configured);
 
 /* Creates a client without contacting the server. Returns ERR_INVAL if there is
  * no address, or if a remote one does not use HTTPS. */
-MUST_CHECK enum err k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config,
+[[nodiscard]] enum err k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config,
     struct k8s_client **ret, struct diag *diag);
 /* Cancels all calls without their callbacks. Free informers and discovery
  * first. Accepts NULL. */
@@ -141,7 +141,7 @@ struct k8s_request { /* Everything is copied and escaped. NULL and "" mean unset
 /* Queues a request. Returns ERR_BUSY at K8S_QUEUE_MAX, ERR_LIMIT at
  * K8S_WATCHES_MAX, and ERR_INVAL for a name that is not a path segment; `fn` is
  * then not called. `ret` may be NULL, and `*ret` is valid until `fn` is called. */
-MUST_CHECK enum err k8s_call(struct k8s_client *client, const struct k8s_request *request,
+[[nodiscard]] enum err k8s_call(struct k8s_client *client, const struct k8s_request *request,
     struct k8s_call **ret, struct diag *diag);
 /* Cancels a call without further callbacks. Accepts NULL. */
 void k8s_call_cancel(struct k8s_call *call);
@@ -158,4 +158,4 @@ uint64_t k8s_u64(struct value object, const char *path);
 struct value k8s_array(struct value object, const char *path);
 
 /* Returns the error that k8s_client_new() would for this `url` in its configuration. */
-MUST_CHECK enum err k8s_client_check_url(const char *configured, struct diag *diag);
+[[nodiscard]] enum err k8s_client_check_url(const char *configured, struct diag *diag);

@@ -36,15 +36,15 @@ void k8s_discovery_free(struct k8s_discovery *discovery);
  * custom ones. Returns ERR_BUSY while the cache is first loading, ERR_NOTFOUND,
  * ERR_CONFLICT if several groups have the kind, ERR_INVAL if it cannot be
  * scaled, or the error that made discovery fail. `diag` may be NULL. */
-MUST_CHECK enum err k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
+[[nodiscard]] enum err k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
     const struct k8s_resource **ret, struct diag *diag);
 /* Finds any resource by an object reference, such as "apps/v1" and "Deployment".
  * Only the group of `api_version` counts. Fails like the function above. */
-MUST_CHECK enum err k8s_discovery_find_kind(struct k8s_discovery *discovery, struct str api_version,
+[[nodiscard]] enum err k8s_discovery_find_kind(struct k8s_discovery *discovery, struct str api_version,
     struct str kind, const struct k8s_resource **ret, struct diag *diag);
 /* Finds a group's preferred version, such as "custom.metrics.k8s.io/v1beta2".
  * Fails like the functions above, and the result is valid as long as theirs. */
-MUST_CHECK enum err k8s_discovery_find_group(struct k8s_discovery *discovery, struct str group,
+[[nodiscard]] enum err k8s_discovery_find_group(struct k8s_discovery *discovery, struct str group,
     const char **ret_api_version, struct diag *diag);
 
 /* Requests a refresh, with backoff. Call it after a 404 for a whole resource. */

@@ -44,5 +44,5 @@ void k8s_filter_reset(struct k8s_filter *filter);
  * it stores in `*ret` until the next call. That is empty if all data is consumed first.
  * After a whole page, `out` has the page without its items. Returns ERR_SYNTAX or
  * ERR_LIMIT only for a response that no API server sends. */
-MUST_CHECK enum err k8s_filter_next(struct k8s_filter *filter, struct str *data, struct str *ret,
+[[nodiscard]] enum err k8s_filter_next(struct k8s_filter *filter, struct str *data, struct str *ret,
     struct diag *diag);

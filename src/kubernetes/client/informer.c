@@ -462,7 +462,7 @@ reflector_start(void *owner)
 	if (r->version.len == 0) {
 		r->lists++;
 	} else {
-		IGNORE_RESULT(snprintf(timeout, sizeof(timeout), "%u", timeout_s));
+		(void)snprintf(timeout, sizeof(timeout), "%u", timeout_s);
 		request.verb = K8S_WATCH;
 		request.query = query;
 		request.timeout_ms = (timeout_s + WATCH_GRACE_S) * 1000;

@@ -25,7 +25,7 @@ struct str k8s_api_group(struct str api_version);
 void k8s_url_add_parameter(struct buf *url, const char *name, struct str value);
 /* Appends the request's path and query. Returns ERR_INVAL for a name that is not
  * a path segment. */
-MUST_CHECK enum err k8s_url_build(const struct k8s_request *request, const char *field_manager,
+[[nodiscard]] enum err k8s_url_build(const struct k8s_request *request, const char *field_manager,
     struct buf *url, struct diag *diag);
 
 /* Returns the request in words, such as "get deployments/scale shop/web". The
@@ -35,7 +35,7 @@ char *k8s_request_describe(const struct k8s_request *request);
 char *k8s_request_rbac_advice(const struct k8s_request *request);
 
 /* Parses a JSON object. Returns ERR_SYNTAX or ERR_LIMIT. */
-MUST_CHECK enum err k8s_object_parse(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err k8s_object_parse(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag);
 /* Returns the error for an HTTP status, and describes it in `diag`. `object` is
  * the Status, and the texts come from the functions above. */

@@ -41,7 +41,7 @@ digest_key(const unsigned char digest[SHA256_SIZE])
 static void
 review_free(struct review *review)
 {
-	IGNORE_RESULT(map_delete(&review->reviewer->reviews, digest_key(review->digest)));
+	(void)map_delete(&review->reviewer->reviews, digest_key(review->digest));
 	k8s_call_cancel(review->call);
 	net_timer_free(review->deadline);
 	mem_free(review->node);
@@ -293,7 +293,7 @@ review_get(struct token_reviewer *reviewer, struct str token, const char *host, 
 		memcpy(review->host, host, strlen(host) + 1);
 		review->deadline = net_timer_new(k8s_client_loop(reviewer->client), on_deadline,
 		    review);
-		IGNORE_RESULT(map_put(&reviewer->reviews, digest_key(review->digest), review));
+		(void)map_put(&reviewer->reviews, digest_key(review->digest), review);
 	}
 	*ret = review;
 	return OK;

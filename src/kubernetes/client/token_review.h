@@ -33,7 +33,7 @@ struct token_reviewer_config { /* The reviewer borrows the strings. */
 };
 
 /* Creates a reviewer. Fails like k8s_client_new(). */
-MUST_CHECK enum err token_reviewer_new(uv_loop_t *loop, const struct token_reviewer_config *config,
+[[nodiscard]] enum err token_reviewer_new(uv_loop_t *loop, const struct token_reviewer_config *config,
     struct token_reviewer **ret, struct diag *diag);
 
 /* Cancels all reviews and frees the reviewer. Accepts NULL. */
@@ -42,12 +42,12 @@ void token_reviewer_free(struct token_reviewer *reviewer);
 /* Implements `authenticate` of struct http_listener_config at the monotonic `now_ns`. Returns
  * ERR_NOTFOUND, without a review, unless the token is a JWT for the audience. While the API
  * server does not answer, a token that it has accepted stays valid until it expires. */
-MUST_CHECK enum err token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token,
+[[nodiscard]] enum err token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token,
     int64_t now_ns, struct http_principal *principal, struct diag *diag);
 
 /* Finds the node of the pod that owns a token from the address `host`, for a reviewer with an
  * `account`. The result is "" if the token has no pod or node, and is valid until the next call.
  * It comes from a review within REVIEW_FAILED_S, also during an outage. Returns ERR_BUSY while the
  * review is in progress, ERR_DENIED, or ERR_IO if the caller should try again later. */
-MUST_CHECK enum err token_reviewer_find_node(struct token_reviewer *reviewer, struct str token,
+[[nodiscard]] enum err token_reviewer_find_node(struct token_reviewer *reviewer, struct str token,
     const char *host, int64_t now_ns, const char **ret_node, struct diag *diag);

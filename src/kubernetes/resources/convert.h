@@ -18,7 +18,7 @@ enum custom_resource_kind { CUSTOM_RESOURCE_TARGET, CUSTOM_RESOURCE_CIRCUIT };
  * The spec gets the labels of resource_labels_merge(), and for a target `actuator`, unless that is
  * undefined. Returns ERR_INVAL if no key can be formed. The controllers validate the spec and the
  * key's length. */
-MUST_CHECK enum err custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
+[[nodiscard]] enum err custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
     struct value resource, struct str region, struct value actuator, struct str *ret_key,
     struct value *ret_spec, struct diag *diag);
 

@@ -21,7 +21,7 @@ struct kube_selector {
 
 /* Parses the string syntax into `arena`. The result borrows from `text`. Returns
  * ERR_SYNTAX, or ERR_LIMIT beyond KUBE_SELECTOR_BYTES_MAX. */
-MUST_CHECK enum err kube_selector_parse(struct arena *arena, struct str text,
+[[nodiscard]] enum err kube_selector_parse(struct arena *arena, struct str text,
     struct kube_selector *ret, struct diag *diag);
 
 /* Returns true if `labels`, an object of strings, satisfies the selector. Any
@@ -31,5 +31,5 @@ bool kube_selector_matches(const struct kube_selector *selector, struct value la
 /* Appends a LabelSelector object (matchLabels, matchExpressions) in the string
  * syntax. An undefined, null or empty one appends nothing. Returns ERR_INVAL if
  * it is malformed, and then leaves `out` unchanged. */
-MUST_CHECK enum err kube_selector_format(struct value label_selector, struct buf *out,
+[[nodiscard]] enum err kube_selector_format(struct value label_selector, struct buf *out,
     struct diag *diag);

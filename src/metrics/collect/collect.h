@@ -94,13 +94,13 @@ struct collector_set;
  * `sources` key. It may be null or undefined, and must outlive the collectors.
  * Returns ERR_INVAL for an invalid field, ERR_DENIED for a non-loopback address
  * without `insecure`, and ERR_IO if a socket cannot be bound. */
-MUST_CHECK enum err collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
+[[nodiscard]] enum err collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
     const struct collector_sink *owner, struct collector_set **ret, struct diag *diag);
 /* Validates `config` as collector_set_open() does, without binding a socket. */
-MUST_CHECK enum err collector_set_check(struct value config, bool insecure, struct diag *diag);
+[[nodiscard]] enum err collector_set_check(struct value config, bool insecure, struct diag *diag);
 /* Replaces `*sources` with the collectors in `config`, for the same sink. After an
  * error of collector_set_open(), the old ones keep running. */
-MUST_CHECK enum err collector_set_replace(uv_loop_t *loop, struct value config, bool insecure,
+[[nodiscard]] enum err collector_set_replace(uv_loop_t *loop, struct value config, bool insecure,
     struct collector_set **sources, struct diag *diag);
 /* Stops the collectors. Their handles are released in the next loop iteration.
  * Accepts NULL. */
@@ -109,13 +109,13 @@ void collector_set_close(struct collector_set *sources);
  * collector is not configured, and ERR_BUSY if the client should retry later.
  * After ERR_INVAL, ERR_SYNTAX or ERR_LIMIT, the samples before the error have
  * been ingested. `namespace` is as in struct push_body. */
-MUST_CHECK enum err collector_set_remote_write(struct collector_set *sources, struct str body,
+[[nodiscard]] enum err collector_set_remote_write(struct collector_set *sources, struct str body,
     struct str namespace, struct diag *diag);
 
 /* Ingests an OTLP metrics request, with the errors of
  * collector_set_remote_write(). Appends the response, which reports rejected
  * points, in the body's encoding. */
-MUST_CHECK enum err collector_set_otlp(struct collector_set *sources, const struct push_body *body,
+[[nodiscard]] enum err collector_set_otlp(struct collector_set *sources, const struct push_body *body,
     struct buf *response, struct diag *diag);
 /* Returns the statsd UDP port, or 0 if there is none. */
 unsigned collector_set_statsd_port(const struct collector_set *sources);

@@ -16,7 +16,7 @@ add_host_id(struct buf *buf)
 
 	if (file_read("/proc/sys/kernel/random/boot_id", 64, buf, NULL) != OK)
 		buf_add_c(buf, "no boot");
-	IGNORE_RESULT(stat("/proc/self/ns/net", &st));
+	(void)stat("/proc/self/ns/net", &st);
 	buf_printf(buf, " %llu", (unsigned long long)st.st_ino);
 }
 

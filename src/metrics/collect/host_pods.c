@@ -196,7 +196,7 @@ note_pod(struct host_pods *host, const char *uid, const char *path)
 		pod = mem_zalloc(sizeof(*pod));
 		memcpy(pod->uid, uid, strlen(uid) + 1);
 		pod->path = mem_strdup(path);
-		IGNORE_RESULT(map_put(&host->pods, str_from_c(pod->uid), pod));
+		(void)map_put(&host->pods, str_from_c(pod->uid), pod);
 	}
 	if (strcmp(pod->path, path) == 0)
 		pod->listed_at = host->now;

@@ -38,5 +38,5 @@ void host_pods_free(struct host_pods *host);
  *
  * Fails if a mount is missing or unreadable, or shows no pod, if a pod's files stay unreadable, or
  * with ERR_LIMIT beyond HOST_PODS_MAX. The readings of the other pods are delivered even then. */
-MUST_CHECK enum err host_pods_poll(struct host_pods *host, pod_reading_fn *fn, void *arg,
+[[nodiscard]] enum err host_pods_poll(struct host_pods *host, pod_reading_fn *fn, void *arg,
     struct diag *diag);

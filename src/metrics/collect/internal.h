@@ -92,7 +92,7 @@ struct scrapes;
 /* Creates a scraper for each entry of `list`. Returns ERR_INVAL or ERR_LIMIT
  * for invalid configuration, and ERR_DENIED for a non-local URL without
  * `insecure`. Without a `loop`, the result can only be closed. */
-MUST_CHECK enum err scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
+[[nodiscard]] enum err scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
     bool insecure, const struct collector_sink *owner, struct scrapes **ret, struct diag *diag);
 
 /* Cancels running scrapes and frees the scrapers. Accepts NULL. */
@@ -107,7 +107,7 @@ struct groups;
 
 /* Creates the cgroup, process and machine collectors in `config`. Returns
  * ERR_INVAL or ERR_LIMIT for invalid configuration. */
-MUST_CHECK enum err groups_open(struct arena *arena, struct value config,
+[[nodiscard]] enum err groups_open(struct arena *arena, struct value config,
     const struct collector_sink *owner, struct groups **ret, struct diag *diag);
 
 /* Frees the collectors. Accepts NULL. */
@@ -119,5 +119,5 @@ void groups_poll(struct groups *groups);
 
 /* Checks that `value` is in [min, max], or returns ERR_INVAL. UINT64_MAX means
  * unset and selects `fallback`. */
-MUST_CHECK enum err collector_config_number(uint64_t value, const char *name, uint64_t fallback,
+[[nodiscard]] enum err collector_config_number(uint64_t value, const char *name, uint64_t fallback,
     uint64_t min, uint64_t max, uint64_t *ret, struct diag *diag);

@@ -62,7 +62,7 @@ struct mapping_rules {
 
 /* Parses a list of rules. The result lives in `arena` and borrows from `list`.
  * `unit_us` is the default unit of durations. Returns ERR_INVAL or ERR_LIMIT. */
-MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
+[[nodiscard]] enum err mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
     struct mapping_rules *ret, struct diag *diag);
 
 /* Appends a `requests` rule for each `calls` rule whose histogram has its statuses in a counter. */
@@ -73,7 +73,7 @@ void mapping_rules_add_counters(struct mapping_rules *rules);
 void mapping_rules_add_arrivals(struct mapping_rules *rules);
 
 /* Returns ERR_INVAL if a rule has the signal `arrivals`. Call it for every source but a scrape. */
-MUST_CHECK enum err mapping_rules_refuse_arrivals(const struct mapping_rules *rules,
+[[nodiscard]] enum err mapping_rules_refuse_arrivals(const struct mapping_rules *rules,
     struct diag *diag);
 
 /* Returns true if the dialect of a series affects what the rule counts. */

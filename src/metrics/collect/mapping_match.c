@@ -57,8 +57,8 @@ mapping_matches_register(struct mapping_match *matches, size_t n)
 		if (match->counter == NULL) {
 			match->counter = mem_zalloc(sizeof(*match->counter) + match->to.len);
 			memcpy(match->counter->name, match->to.p, match->to.len);
-			IGNORE_RESULT(map_put(counters,
-			    str_from(match->counter->name, match->to.len), match->counter));
+			(void)map_put(counters,
+			    str_from(match->counter->name, match->to.len), match->counter);
 		}
 		match->counter->n_series++;
 		match->counter->n_streams += match->calls.kind == SERIES_STREAM;
@@ -73,7 +73,7 @@ match_unregister(struct mapping_match *match)
 	match->counter->n_streams -= match->calls.kind == SERIES_STREAM;
 	if (--match->counter->n_series != 0)
 		return;
-	IGNORE_RESULT(map_delete(counters, match->to));
+	(void)map_delete(counters, match->to);
 	mem_free(match->counter);
 	if (counters->n == 0)
 		map_fini(counters); /* Rules live in an arena, and have no destructor. */

@@ -91,10 +91,10 @@ read_any(struct str message, char number[NUMBER_TEXT_MAX])
 	case PROTO_NUMBER(2):
 		return last.n != 0 ? STR("true") : STR("false");
 	case PROTO_NUMBER(3):
-		IGNORE_RESULT(snprintf(number, NUMBER_TEXT_MAX, "%lld", (long long)last.n));
+		(void)snprintf(number, NUMBER_TEXT_MAX, "%lld", (long long)last.n);
 		return str_from_c(number);
 	case PROTO_DOUBLE(4):
-		IGNORE_RESULT(snprintf(number, NUMBER_TEXT_MAX, "%.15g", proto_double(&last)));
+		(void)snprintf(number, NUMBER_TEXT_MAX, "%.15g", proto_double(&last));
 		return str_from_c(number);
 	}
 	return str_from(NULL, 0);

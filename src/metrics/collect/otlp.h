@@ -8,14 +8,14 @@ struct otlp;
 
 /* Creates a receiver with the rules in `config`. It borrows its arguments.
  * Returns ERR_INVAL or ERR_LIMIT for invalid configuration. */
-MUST_CHECK enum err otlp_open(struct arena *arena, struct value config,
+[[nodiscard]] enum err otlp_open(struct arena *arena, struct value config,
     const struct collector_sink *owner, struct otlp **ret, struct diag *diag);
 
 /* Frees the receiver, which may be NULL. */
 void otlp_close(struct otlp *otlp);
 /* Ingests an export request received at `now_ms`. After ERR_INVAL, ERR_SYNTAX
  * or ERR_LIMIT, the points before the error have been ingested. */
-MUST_CHECK enum err otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
+[[nodiscard]] enum err otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
     struct diag *diag);
 /* Appends the response to the last request. */
 void otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret);
@@ -24,4 +24,4 @@ void otlp_poll(struct otlp *otlp, int64_t now_ms);
 
 /* Transcodes an OTLP/JSON request to Protocol Buffers, dropping the fields that
  * the receiver ignores. Returns an error for invalid JSON. */
-MUST_CHECK enum err otlp_from_json(struct str json, struct buf *ret, struct diag *diag);
+[[nodiscard]] enum err otlp_from_json(struct str json, struct buf *ret, struct diag *diag);

@@ -183,7 +183,7 @@ group_read_process(const char *pid_file, struct resource_usage *ret, struct diag
 		e = err_set(diag, ERR_SYNTAX, "%s: no process id in the file", pid_file);
 		goto out;
 	}
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "/proc/%ld", pid));
+	(void)snprintf(dir, sizeof(dir), "/proc/%ld", pid);
 	e = procfs_read_text(dir, "stat", &text, diag);
 	if (e == OK)
 		e = parse_stat(&text, &usage, diag);

@@ -16,31 +16,31 @@ struct resource_usage {
 
 /* Reads the cgroup v2 directory `path`. Returns ERR_NOTFOUND or ERR_IO if it
  * cannot be read, and ERR_SYNTAX for unexpected contents. */
-MUST_CHECK enum err group_read_cgroup(const char *path, struct resource_usage *ret,
+[[nodiscard]] enum err group_read_cgroup(const char *path, struct resource_usage *ret,
     struct diag *diag);
 
 /* Reads the process named in `pid_file`. Fails like group_read_cgroup(). */
-MUST_CHECK enum err group_read_process(const char *pid_file, struct resource_usage *ret,
+[[nodiscard]] enum err group_read_process(const char *pid_file, struct resource_usage *ret,
     struct diag *diag);
 
 /* Reads the machine's load average, memory and pressure. Returns ERR_NOTFOUND
  * or ERR_IO if /proc cannot be read. */
-MUST_CHECK enum err group_read_machine(struct resource_usage *ret, struct diag *diag);
+[[nodiscard]] enum err group_read_machine(struct resource_usage *ret, struct diag *diag);
 
 /* Replaces `ret` with the file `name` in `dir`. Fails like file_read_regular(), beyond 64 KiB with
  * ERR_LIMIT. */
-MUST_CHECK enum err procfs_read_text(const char *dir, const char *name, struct buf *ret,
+[[nodiscard]] enum err procfs_read_text(const char *dir, const char *name, struct buf *ret,
     struct diag *diag);
 
 /* Reads the number after `prefix` at the start of a line. Fails like procfs_read_text(), and with
  * ERR_SYNTAX if there is none. */
-MUST_CHECK enum err procfs_read_number(const char *dir, const char *name, const char *prefix,
+[[nodiscard]] enum err procfs_read_number(const char *dir, const char *name, const char *prefix,
     double *ret, struct diag *diag);
 
 /* Reads the bytes that the network namespace of `process`, a directory /proc/PID, has received.
  * Loopback is left out, since a sidecar would count each call twice. Fails like
  * procfs_read_text(). */
-MUST_CHECK enum err procfs_read_received_bytes(const char *process, double *ret, struct diag *diag);
+[[nodiscard]] enum err procfs_read_received_bytes(const char *process, double *ret, struct diag *diag);
 
 /* Returns true if `process` is the first of a PID namespace directly below that of its /proc. */
 bool procfs_is_container_init(const char *process);

@@ -175,7 +175,7 @@ get_series(struct push *push, const struct exposition_sample *s)
 	series->n_matches = n;
 	memcpy(series->matches, matches, n * sizeof(*matches));
 	mapping_matches_register(series->matches, n);
-	IGNORE_RESULT(map_put(&push->series, series->key, series));
+	(void)map_put(&push->series, series->key, series);
 	return series;
 }
 
@@ -566,7 +566,7 @@ gauges_repeat(struct push *push, const struct series *series)
 
 		if (match->rule->kind == METRIC_KIND_GAUGE && !isnan(match->gauge) &&
 		    update_from_gauge(match->rule, match->gauge, match->to, &push->builder))
-			IGNORE_RESULT(!smoother_put(push->smoother, &push->builder.update, 1));
+			(void)smoother_put(push->smoother, &push->builder.update, 1);
 	}
 }
 
@@ -603,9 +603,9 @@ report_health(struct push *push, int64_t now_ms)
 	if (now_ms - push->outdated_ms > PUSH_INTERVAL_MS)
 		push->delay_ms = 0;
 	if (push->delay_ms != 0) {
-		IGNORE_RESULT(snprintf(text, sizeof(text),
+		(void)snprintf(text, sizeof(text),
 		    "samples arrive up to %lld s late, according to their timestamps",
-		    (long long)(push->delay_ms / 1000)));
+		    (long long)(push->delay_ms / 1000));
 		error = text;
 	}
 	if ((error != NULL || push->is_failing) && push->owner->polled != NULL)
@@ -636,7 +636,7 @@ push_poll(struct push *push, int64_t now_ms)
 			has_spare_series(push, series_namespace(series))) ||
 		    now_ms - series->received_ms <= PUSH_GAP_MS)
 			continue;
-		IGNORE_RESULT(map_delete(&push->series, e->key));
+		(void)map_delete(&push->series, e->key);
 		series_free(push, series);
 	}
 	smoother_poll(push->smoother);

@@ -35,7 +35,7 @@ struct push;
 /* Creates a receiver with the rules in `config`. `source` is its name in errors
  * and metrics. Borrows all arguments. Returns ERR_INVAL or ERR_LIMIT for
  * invalid configuration. */
-MUST_CHECK enum err push_open(struct arena *arena, struct value config,
+[[nodiscard]] enum err push_open(struct arena *arena, struct value config,
     const struct collector_sink *owner, const char *source, struct push **ret, struct diag *diag);
 
 /* Frees the receiver, which may be NULL. */
@@ -45,7 +45,7 @@ void push_close(struct push *push);
  * for objects of that namespace. Borrows `namespace` until the request's last sample. */
 void push_begin(struct push *push, struct str namespace, int64_t now_ms);
 /* Starts the next sample. Returns ERR_LIMIT if the request has exceeded a budget. */
-MUST_CHECK enum err push_next_sample(struct push *push, struct diag *diag);
+[[nodiscard]] enum err push_next_sample(struct push *push, struct diag *diag);
 /* Charges `n_buckets` to the request's budget. */
 void push_charge_buckets(struct push *push, size_t n_buckets);
 /* Counts the current sample as malformed. */

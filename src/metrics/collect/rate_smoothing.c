@@ -89,7 +89,7 @@ get_stream(struct smoother *smoother, const struct metric_update *update)
 	stream = mem_zalloc(sizeof(*stream));
 	stream->id = mem_memdup0(smoother->id.data, smoother->id.len);
 	stream->id_len = smoother->id.len;
-	IGNORE_RESULT(map_put(&smoother->streams, str_from(stream->id, stream->id_len), stream));
+	(void)map_put(&smoother->streams, str_from(stream->id, stream->id_len), stream);
 	return stream;
 }
 
@@ -214,7 +214,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update, unsi
 		now.source = smoother->owner->source;
 		now.counts_calls = false;
 		now.endpoint = stream_endpoint(smoother, stream);
-		IGNORE_RESULT(!stream_emit(smoother, stream, &now));
+		(void)stream_emit(smoother, stream, &now);
 	}
 	return true;
 }
@@ -360,7 +360,7 @@ smoother_play(struct smoother *smoother, struct mapping_match *match)
 		stream->advances[i] = MIN(ceil(due) - due, 0.999);
 	}
 	playout->ms = MAX(playout->ms - 1000, (int64_t)0);
-	IGNORE_RESULT(!smoother_put(smoother, &update, 1));
+	(void)smoother_put(smoother, &update, 1);
 }
 
 /* Takes this second's share. All counters get the same fraction, so errors
@@ -447,7 +447,7 @@ smoother_end_scrape(struct smoother *smoother)
 			continue;
 		update = empty_update(smoother, stream);
 		update.arrivals = stream->arrivals;
-		IGNORE_RESULT(!stream_emit(smoother, stream, &update));
+		(void)stream_emit(smoother, stream, &update);
 	}
 }
 
@@ -497,7 +497,7 @@ smoother_poll(struct smoother *smoother)
 		if (stream_has_mixed(stream))
 			continue;
 		namespace_share_release(&smoother->share, scoped_name_namespace(update.name), 1);
-		IGNORE_RESULT(map_delete(&smoother->streams, e->key));
+		(void)map_delete(&smoother->streams, e->key);
 		stream_free(stream);
 	}
 }

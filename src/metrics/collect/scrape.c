@@ -210,7 +210,7 @@ scrape_expire(struct scrape *scrape, uint64_t round, bool keep_lost)
 		if (keep_lost && is_missed(&counter->trend, counter->lost_s))
 			continue;
 		scrape->expired[expired_slot(e->key)] = true;
-		IGNORE_RESULT(map_delete(&scrape->counters, e->key));
+		(void)map_delete(&scrape->counters, e->key);
 		counter_free(counter);
 	}
 	for (i = 0; (e = map_next(&scrape->histograms, &i)) != NULL;) {
@@ -222,7 +222,7 @@ scrape_expire(struct scrape *scrape, uint64_t round, bool keep_lost)
 		if (keep_lost && is_missed(&h->trend, h->lost_s))
 			continue;
 		scrape->expired[expired_slot(e->key)] = true;
-		IGNORE_RESULT(map_delete(&scrape->histograms, e->key));
+		(void)map_delete(&scrape->histograms, e->key);
 		histogram_free(h);
 	}
 }
@@ -315,7 +315,7 @@ get_counter(struct scrape *scrape, const struct exposition_sample *s)
 		counter->has_baseline &= rule->kind == METRIC_KIND_COUNT ||
 		    rule->signal == MAPPING_SIGNAL_ARRIVALS;
 	}
-	IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key, s->series.len), counter));
+	(void)map_put(&scrape->counters, str_from(counter->key, s->series.len), counter);
 	return counter;
 }
 
@@ -403,7 +403,7 @@ get_histogram(struct scrape *scrape, const struct metric_sample *sample)
 	}
 	h->buckets = mem_calloc(SCRAPE_BUCKETS_MAX, sizeof(*h->buckets));
 	h->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&scrape->histograms, str_from(h->key, key.len), h));
+	(void)map_put(&scrape->histograms, str_from(h->key, key.len), h);
 	return h;
 }
 
@@ -691,7 +691,7 @@ scrape_done(void *owner, const struct http_reply *reply)
 		return;
 	}
 	if (reply->status != 200) {
-		IGNORE_RESULT(snprintf(text, sizeof(text), "HTTP status %u", reply->status));
+		(void)snprintf(text, sizeof(text), "HTTP status %u", reply->status);
 		scrape_up(scrape, false, text);
 		return;
 	}

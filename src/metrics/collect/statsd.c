@@ -158,7 +158,7 @@ gauges_evict(struct statsd *statsd)
 {
 	struct gauge *oldest = statsd->lru.newer;
 
-	IGNORE_RESULT(map_delete(&statsd->gauges, str_from_c(oldest->key)));
+	(void)map_delete(&statsd->gauges, str_from_c(oldest->key));
 	gauge_unlink(oldest);
 	gauge_free(oldest);
 }
@@ -183,8 +183,8 @@ get_gauge(struct statsd *statsd)
 		}
 		gauge = mem_zalloc(sizeof(*gauge));
 		gauge->key = mem_memdup0(statsd->key.data, statsd->key.len);
-		IGNORE_RESULT(map_put(&statsd->gauges, str_from(gauge->key, statsd->key.len),
-		    gauge));
+		(void)map_put(&statsd->gauges, str_from(gauge->key, statsd->key.len),
+		    gauge);
 	} else {
 		gauge_unlink(gauge);
 	}

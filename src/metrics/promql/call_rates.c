@@ -116,7 +116,7 @@ add_stream(struct reader *r, const struct call_part_series *s)
 	if (stream == NULL) {
 		stream = arena_zalloc(r->arena, sizeof(*stream));
 		stream->is_socket = dialect_is_socket(s->labels);
-		IGNORE_RESULT(map_put(&r->streams, key, stream));
+		(void)map_put(&r->streams, key, stream);
 	}
 	stream->calls += s->part == CALL_PART_COUNT ? s->number : 0;
 	stream->time_ms += series_time_ms(&r->source->histogram.dialect, s);
@@ -413,7 +413,7 @@ route_add(struct arena *arena, struct map *routes, const struct dialect *dialect
 	if (route == NULL) {
 		route = arena_zalloc(arena, sizeof(*route));
 		route->label = label;
-		IGNORE_RESULT(map_put(routes, name, route));
+		(void)map_put(routes, name, route);
 	}
 	route->calls += s->part == CALL_PART_COUNT ? s->number : 0;
 	route->time_ms += series_time_ms(dialect, s);

@@ -92,8 +92,8 @@ read_sample(struct value sample, double *ret, char reason[PROMQL_REASON_MAX])
 	double number;
 
 	if (!parse_number(promql_sample_value(sample), &number)) {
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
-		    "the sample value is not a number"));
+		(void)snprintf(reason, PROMQL_REASON_MAX,
+		    "the sample value is not a number");
 		return PROMQL_FAILED;
 	}
 	if (!isfinite(number))
@@ -111,17 +111,17 @@ read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 	if (is_text(type, "scalar"))
 		return read_sample(result, ret, reason);
 	if (!is_text(type, "vector") || result.tag != VALUE_ARRAY) {
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
-		    "the query returned neither a vector nor a scalar"));
+		(void)snprintf(reason, PROMQL_REASON_MAX,
+		    "the query returned neither a vector nor a scalar");
 		return PROMQL_FAILED;
 	}
 	if (result.len == 0)
 		return PROMQL_NOTHING;
 	if (result.len == 1)
 		return read_sample(wire_get(result.items[0], "value"), ret, reason);
-	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
+	(void)snprintf(reason, PROMQL_REASON_MAX,
 	    "the query returned %u series: aggregate them, for example with sum()",
-	    (unsigned)result.len));
+	    (unsigned)result.len);
 	return PROMQL_MANY;
 }
 
@@ -156,11 +156,11 @@ read_response(struct arena *arena, unsigned status, struct str body, char reason
 		error = STR("the response is partial: see the server's warnings");
 	else if (is_text(wire_get(response, "status"), "success"))
 		return wire_get(response, "data");
-	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, STR_FMT,
-	    (int)MIN(error.len, (size_t)PROMQL_REASON_MAX), error.p));
+	(void)snprintf(reason, PROMQL_REASON_MAX, STR_FMT,
+	    (int)MIN(error.len, (size_t)PROMQL_REASON_MAX), error.p);
 	if (reason[0] == '\0')
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
-		    "not a Prometheus response: HTTP status %u", status));
+		(void)snprintf(reason, PROMQL_REASON_MAX,
+		    "not a Prometheus response: HTTP status %u", status);
 	utf8_sanitize(reason);
 	return VALUE_UNDEF;
 }
@@ -186,7 +186,7 @@ promql_read_vector(struct arena *arena, unsigned status, struct str body,
 	if (series.tag == VALUE_ARRAY)
 		return series;
 	if (reason[0] == '\0')
-		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, "the query returned no vector"));
+		(void)snprintf(reason, PROMQL_REASON_MAX, "the query returned no vector");
 	return VALUE_UNDEF;
 }
 
@@ -229,7 +229,7 @@ get_label(struct arena *arena, struct value series, const char *name)
 	struct str text = label.tag == VALUE_STRING ? value_str(label) : STR("(none)");
 	char *copy = arena_strndup(arena, text.p, MIN(text.len, (size_t)PROMQL_REASON_MAX));
 
-	IGNORE_RESULT(redact_urls(copy));
+	(void)redact_urls(copy);
 	utf8_sanitize(copy);
 	copy[strcspn(copy, "\r\n")] = '\0';
 	return copy;

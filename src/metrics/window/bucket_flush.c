@@ -406,7 +406,7 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 		series->closed_s = MAX(series->closed_s, now_s);
 		if (series->used_s + idle_timeout_s(set, series) < now_s) {
 			namespace_share_release(&set->keys, scoped_name_namespace(e->key), 1);
-			IGNORE_RESULT(map_delete(&set->series, e->key));
+			(void)map_delete(&set->series, e->key);
 			bucket_series_free(set, series);
 		}
 	}

@@ -49,7 +49,7 @@ bucket_series_expire_replicas(struct buckets *set, struct series *series, int64_
 		/* The difference is negative after the clock has moved back. */
 		if (llabs(at_s - replica->seen_s) <= replica->valid_s)
 			continue;
-		IGNORE_RESULT(map_delete(&series->replicas, e->key));
+		(void)map_delete(&series->replicas, e->key);
 		mem_free(replica);
 		namespace_share_release(&set->replicas,
 		    scoped_name_namespace(str_from_c(series->key)), 1);
@@ -99,7 +99,7 @@ get_series(struct buckets *set, struct str key, int64_t now_s)
 		series->key = mem_memdup0(key.p, key.len);
 		series->closed_s = now_s;
 		series->is_circuit = str_find(key, STR("/circuit/"), 0) >= 0;
-		IGNORE_RESULT(map_put(&set->series, str_from(series->key, key.len), series));
+		(void)map_put(&set->series, str_from(series->key, key.len), series);
 	}
 	series->used_s = now_s;
 	return series;
@@ -555,8 +555,8 @@ buckets_add_replica(struct buckets *set, struct str key, uint64_t id, unsigned v
 			return false;
 		replica = mem_zalloc(sizeof(*replica));
 		replica->id = id;
-		IGNORE_RESULT(map_put(&series->replicas,
-		    str_from((const char *)&replica->id, sizeof(id)), replica));
+		(void)map_put(&series->replicas,
+		    str_from((const char *)&replica->id, sizeof(id)), replica);
 	}
 	/* The replica's series can have different intervals, of which the longest counts. */
 	if (now_s + valid_s > replica->seen_s + replica->valid_s)

@@ -128,7 +128,7 @@ intern_name(struct window_recording *recording, struct str name)
 		return (int64_t)index - 1;
 	name = str_from(arena_strndup(recording->arena, name.p, name.len), name.len);
 	avec_push(recording->arena, &recording->names, value_string(name));
-	IGNORE_RESULT(map_put(&recording->name_index, name, (void *)(uintptr_t)recording->names.n));
+	(void)map_put(&recording->name_index, name, (void *)(uintptr_t)recording->names.n);
 	return (int64_t)recording->names.n - 1;
 }
 
@@ -186,9 +186,9 @@ entry_begin(const struct window_store *store, enum query_type type, struct str k
 		}
 	}
 	if (recording->replaying && !t.known && recording->first_miss[0] == '\0')
-		IGNORE_RESULT(snprintf(recording->first_miss, sizeof(recording->first_miss),
+		(void)snprintf(recording->first_miss, sizeof(recording->first_miss),
 		    "query type %d for " STR_FMT " (%lld, %lld)", type, STR_ARG(key), (long long)x,
-		    (long long)y));
+		    (long long)y);
 	return t;
 }
 
@@ -679,8 +679,8 @@ window_store_from_recording(struct arena *arena, struct value from)
 									 value_string_c("");
 
 		avec_push(arena, &recording->names, name);
-		IGNORE_RESULT(map_put(&recording->name_index, value_str(name),
-		    (void *)(uintptr_t)recording->names.n));
+		(void)map_put(&recording->name_index, value_str(name),
+		    (void *)(uintptr_t)recording->names.n);
 	}
 	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++)
 		if (entries.items[i].tag == VALUE_ARRAY)

@@ -97,7 +97,7 @@ replicas_put(struct window_store *store, struct series *series, struct part *par
 				continue;
 			replica = mem_zalloc(sizeof(*replica));
 			replica->id = bucket->replicas[i];
-			IGNORE_RESULT(map_put(by_id, id_key(&replica->id), replica));
+			(void)map_put(by_id, id_key(&replica->id), replica);
 		}
 		presence_add(&replica->presence, at);
 	}
@@ -127,7 +127,7 @@ replicas_expire(struct part *part, int64_t before)
 	for (size_t i = 0; (replica = next_replica(part, &i)) != NULL;) {
 		if (replica->presence.last_s >= before)
 			continue;
-		IGNORE_RESULT(map_delete(&part->replicas->by_id, id_key(&replica->id)));
+		(void)map_delete(&part->replicas->by_id, id_key(&replica->id));
 		mem_free(replica);
 	}
 	if (part->replicas != NULL && part->replicas->by_id.n == 0)

@@ -36,7 +36,7 @@ get_endpoint(struct series *series, struct str name)
 		return endpoint;
 	endpoint = mem_zalloc(sizeof(*endpoint));
 	endpoint->name = mem_memdup0(name.p, name.len);
-	IGNORE_RESULT(map_put(&series->endpoints, str_from(endpoint->name, name.len), endpoint));
+	(void)map_put(&series->endpoints, str_from(endpoint->name, name.len), endpoint);
 	return endpoint;
 }
 
@@ -133,7 +133,7 @@ dedup_expire(struct series *series, int64_t before)
 
 		if (endpoint->last_s >= before)
 			continue;
-		IGNORE_RESULT(map_delete(&series->endpoints, e->key));
+		(void)map_delete(&series->endpoints, e->key);
 		if (series->new_duplicate == endpoint)
 			series->new_duplicate = NULL;
 		endpoint_free(endpoint);

@@ -158,7 +158,7 @@ series_part(struct series *series, struct agent *agent)
 	prefix_init(&part->intervals, series->intervals.cap, series_n_shares(series));
 	if (series->is_circuit)
 		prefix_init(&part->seconds, RING_SECONDS, SHARE__COUNT);
-	IGNORE_RESULT(map_put(&series->parts, name, part));
+	(void)map_put(&series->parts, name, part);
 	return part;
 }
 
@@ -317,7 +317,7 @@ series_drop_part(struct series *series, struct part *part)
 			interval->own = NULL;
 			interval->top = NULL;
 		}
-	IGNORE_RESULT(map_delete(&series->parts, str_from_c(part->agent->name)));
+	(void)map_delete(&series->parts, str_from_c(part->agent->name));
 	part_free(part);
 }
 

@@ -72,7 +72,7 @@ release_agent(struct window_store *store, struct agent *agent)
 	agent_free(agent);
 	if (--region->n_agents != 0)
 		return;
-	IGNORE_RESULT(map_delete(&store->regions, str_from_c(region->name)));
+	(void)map_delete(&store->regions, str_from_c(region->name));
 	mem_free(region->name);
 	mem_free(region);
 }
@@ -129,7 +129,7 @@ reserve_agent(struct window_store *store, struct str name)
 	if (region == NULL) {
 		region = mem_zalloc(sizeof(*region));
 		*region = (struct region_usage){ .name = copy, .n_agents = 1 };
-		IGNORE_RESULT(map_put(&store->regions, str_from_c(copy), region));
+		(void)map_put(&store->regions, str_from_c(copy), region);
 		return region;
 	}
 	mem_free(copy);
@@ -157,7 +157,7 @@ window_store_get_agent(struct window_store *store, struct str name)
 	agent->region = region;
 	agent->key = mem_memdup0(name.p, name.len);
 	agent->name = region_key_name(str_from_c(agent->key)).p;
-	IGNORE_RESULT(map_put(&store->agents, str_from(agent->key, name.len), agent));
+	(void)map_put(&store->agents, str_from(agent->key, name.len), agent);
 	return agent;
 }
 
@@ -188,7 +188,7 @@ put_series(struct window_store *store, struct str key)
 	if (store->round == 0)
 		series_set_windows(series, &keep_s, 1);
 	count_key(store, key);
-	IGNORE_RESULT(map_put(&store->keys, str_from(series->key, key.len), series));
+	(void)map_put(&store->keys, str_from(series->key, key.len), series);
 	return series;
 }
 
@@ -907,7 +907,7 @@ window_store_expire(struct window_store *store, int64_t now_s)
 		if (series->watched != 0 || series->last_s >= before)
 			continue;
 		uncount_unknown(store, series);
-		IGNORE_RESULT(map_delete(&store->keys, e->key));
+		(void)map_delete(&store->keys, e->key);
 		series_free(series);
 	}
 	count_usage(store);
@@ -920,7 +920,7 @@ window_store_expire(struct window_store *store, int64_t now_s)
 
 		if (agent->presence.last_s >= before || agent->n_unknown != 0 || agent->bytes != 0)
 			continue;
-		IGNORE_RESULT(map_delete(&store->agents, e->key));
+		(void)map_delete(&store->agents, e->key);
 		release_agent(store, agent);
 	}
 }

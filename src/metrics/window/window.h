@@ -236,7 +236,7 @@ struct metric_report {
  * ERR_INVAL, naming the field, for an implausible number: negative (except in
  * custom gauges), not finite, more errors than requests, or above
  * METRIC_COUNT_MAX. Latencies may belong to calls that are counted elsewhere. */
-MUST_CHECK enum err metric_report_parse(struct arena *arena, struct value fields,
+[[nodiscard]] enum err metric_report_parse(struct arena *arena, struct value fields,
     struct metric_report *ret, struct diag *diag);
 /* Encodes a bucket as an element of `buckets`, allocated in `arena`. */
 struct value metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket);
@@ -646,7 +646,7 @@ size_t window_store_write_block(struct window_store *store, const struct block_s
     bool dirty_only, struct buf *buf);
 /* Reads the size and span of the record at the start of `bytes`, which holds at
  * least BLOCK_HEADER_SIZE bytes. Returns ERR_CORRUPT for an invalid header. */
-MUST_CHECK enum err metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret,
+[[nodiscard]] enum err metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret,
     struct diag *diag);
 /* Restores one record, replacing the store's data for its span. An unwatched
  * key takes its retention from the record. Data that exceeds a limit is
@@ -655,18 +655,18 @@ MUST_CHECK enum err metric_block_peek(struct str bytes, size_t *ret_size, struct
  *
  * A one-minute block is split evenly over its intervals, with all latencies in
  * the last one, so windows are accurate at the end of the minute. */
-MUST_CHECK enum err window_store_restore_block(struct window_store *store, struct str bytes,
+[[nodiscard]] enum err window_store_restore_block(struct window_store *store, struct str bytes,
     struct diag *diag);
 /* Appends a copy of the record without other regions' keys and without the
  * names of agents that appear only in those. Returns ERR_CORRUPT if it is
  * invalid. */
-MUST_CHECK enum err metric_block_filter_region(struct str bytes, struct str region, struct buf *ret,
+[[nodiscard]] enum err metric_block_filter_region(struct str bytes, struct str region, struct buf *ret,
     struct diag *diag);
 /* Receives one key of a record. `latency` is NULL if there are no samples. */
 typedef void metric_block_visit_fn(void *data, const struct block_span *span, struct str key,
     const struct metric_sums *sums, const struct hist_cells *latency);
 /* Calls `visit` for each key of a record. Returns ERR_CORRUPT if it is invalid. */
-MUST_CHECK enum err metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
+[[nodiscard]] enum err metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
     struct diag *diag);
 /* Restricts later restores to watched keys, for callers that read few keys from
  * many blocks. */

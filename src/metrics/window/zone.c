@@ -45,7 +45,7 @@ zones_series(struct window_store *store, struct series *series, struct str zone)
 	if (found == NULL)
 		return NULL;
 	series_set_windows(found, found->requested_s, found->n_requested);
-	IGNORE_RESULT(map_put(&series->zones, zone_name(found), found));
+	(void)map_put(&series->zones, zone_name(found), found);
 	return found;
 }
 
@@ -76,7 +76,7 @@ zones_expire(struct window_store *store, struct series *series, int64_t before)
 
 		if (zone->last_s >= before && (series->by_zone || series->by_instance))
 			continue;
-		IGNORE_RESULT(map_delete(&series->zones, e->key));
+		(void)map_delete(&series->zones, e->key);
 		if (zone->watched != 0) {
 			zone->watched = 0;
 			store->n_unknown++;

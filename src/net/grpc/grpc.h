@@ -9,7 +9,6 @@
  * Call all functions on the event loop thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "base/namespace_share.h"
@@ -71,7 +70,7 @@ struct grpc_method {
 
 /* Queues a response message and keeps the call open. Returns ERR_LIMIT, without
  * sending, if the connection's unread output would exceed LIMIT_UNREAD_BYTES. */
-MUST_CHECK enum err grpc_send(struct grpc_call *call, struct str message);
+[[nodiscard]] enum err grpc_send(struct grpc_call *call, struct str message);
 /* Applies backpressure by withholding this call's flow-control credit for up to
  * a second. Other calls are unaffected. */
 void grpc_throttle(struct grpc_call *call);
@@ -102,7 +101,7 @@ struct grpc_server;
 
 /* Starts listening. The pointers in `config` must outlive the server. Fails
  * like http_listener_open() and http_permission_check(). */
-MUST_CHECK enum err grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
+[[nodiscard]] enum err grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
     struct grpc_server **ret, struct diag *diag);
 /* Authorizes the calls again for which `authenticate` returned ERR_BUSY. Call it outside any
  * handler. Accepts NULL. */

@@ -340,7 +340,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	const int on = 1;
 
 	if (from->ss_family != AF_UNIX)
-		IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)));
+		(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	conn->server = server;
 	conn->fd = fd;
 	conn->from = *from;
@@ -373,7 +373,7 @@ server_ready(uv_poll_t *poll, int status, int events)
 	if (fd < 0) {
 		/* Descriptors may be exhausted. server_poll() resumes accepting. */
 		if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED)
-			IGNORE_RESULT(uv_poll_stop(poll));
+			(void)uv_poll_stop(poll);
 		return;
 	}
 	if (reserve_slot(server, &from))

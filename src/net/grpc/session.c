@@ -134,9 +134,9 @@ submit_status(struct call *call)
 		all[n++] = header("grpc-message", buf_cstr(&text));
 	/* These fail only if the stream has already closed. */
 	if (call->responded)
-		IGNORE_RESULT(nghttp2_submit_trailer(h2, call->stream, all + 2, n - 2));
+		(void)nghttp2_submit_trailer(h2, call->stream, all + 2, n - 2);
 	else
-		IGNORE_RESULT(nghttp2_submit_response(h2, call->stream, all, n, NULL));
+		(void)nghttp2_submit_response(h2, call->stream, all, n, NULL);
 	call->responded = true;
 	buf_fini(&text);
 }
@@ -181,10 +181,10 @@ call_resume(struct call *call)
 		.read_callback = read_response };
 
 	if (call->responded)
-		IGNORE_RESULT(nghttp2_session_resume_data(session->h2, call->stream));
+		(void)nghttp2_session_resume_data(session->h2, call->stream);
 	else
-		IGNORE_RESULT(nghttp2_submit_response(session->h2, call->stream, headers,
-		    ARRAY_LEN(headers), &provider));
+		(void)nghttp2_submit_response(session->h2, call->stream, headers,
+		    ARRAY_LEN(headers), &provider);
 	call->responded = true;
 }
 
@@ -262,8 +262,8 @@ call_consume(struct call *call, size_t len)
 	if (call->throttled || call->waiting != NULL || call->withheld == 0)
 		return;
 	/* This fails if the stream has just closed. */
-	IGNORE_RESULT(nghttp2_session_consume_stream(call->session->h2, call->stream,
-	    call->withheld));
+	(void)nghttp2_session_consume_stream(call->session->h2, call->stream,
+	    call->withheld);
 	call->withheld = 0;
 }
 
@@ -275,7 +275,7 @@ grpc_end(struct grpc_call *base, enum grpc_status status, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	call_end(call_from_base(base), status, text);
 	session_wake(session);
@@ -671,8 +671,8 @@ on_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	UNUSED(data);
 	if (call != NULL && !call->half_closed && frame->hd.type == NGHTTP2_HEADERS &&
 	    (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
-		IGNORE_RESULT(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, call->stream,
-		    NGHTTP2_NO_ERROR));
+		(void)nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, call->stream,
+		    NGHTTP2_NO_ERROR);
 	return 0;
 }
 
@@ -875,8 +875,8 @@ grpc_session_stop(struct grpc_session *session)
 	for (struct call *call = session->calls; call != NULL; call = call->next)
 		if (!call->ended)
 			call_cancel(call, GRPC_UNAVAILABLE, "stopping");
-	IGNORE_RESULT(nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
-	    nghttp2_session_get_last_proc_stream_id(session->h2), NGHTTP2_NO_ERROR, NULL, 0));
+	(void)nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
+	    nghttp2_session_get_last_proc_stream_id(session->h2), NGHTTP2_NO_ERROR, NULL, 0);
 	session->busy = false;
 }
 

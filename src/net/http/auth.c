@@ -132,7 +132,7 @@ void
 http_listener_close(struct http_listener *listener)
 {
 	if (listener->unix_path != NULL)
-		IGNORE_RESULT(unlink(listener->unix_path));
+		(void)unlink(listener->unix_path);
 	mem_free(listener->unix_path);
 	if (listener->reloader != NULL)
 		net_task_free(listener->reloader->task);

@@ -3,7 +3,6 @@
  * http_authorize() compares that with the permission of a route. Event loop thread only. */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 #include <uv.h>
 
@@ -122,12 +121,12 @@ struct http_listener { /* Zero-initialize before opening. */
  * must close the listener even after an error. The pointers in `config` must
  * outlive it. Returns ERR_DENIED for a non-loopback address without `pki` or
  * `insecure`, and ERR_IO if binding fails. */
-MUST_CHECK enum err http_listener_open(struct http_listener *listener, uv_loop_t *loop,
+[[nodiscard]] enum err http_listener_open(struct http_listener *listener, uv_loop_t *loop,
     const struct http_listener_config *config, int *ret_fd, struct diag *diag);
 
 /* Validates the address, unless it is empty, and the token file as http_listener_open()
  * does, without binding. */
-MUST_CHECK enum err http_listener_check(const struct http_listener_config *config,
+[[nodiscard]] enum err http_listener_check(const struct http_listener_config *config,
     struct diag *diag);
 
 /* Frees the tokens and unlinks the Unix socket. */
@@ -136,7 +135,7 @@ void http_listener_close(struct http_listener *listener);
 void http_listener_poll(struct http_listener *listener);
 
 /* Returns ERR_INVAL if the route at `path` has no valid permission. */
-MUST_CHECK enum err http_permission_check(enum http_permission permission, const char *path,
+[[nodiscard]] enum err http_permission_check(enum http_permission permission, const char *path,
     struct diag *diag);
 
 /* Identifies the peer of `fd` from the socket. The server adds what TLS proves. */
@@ -146,7 +145,7 @@ void http_listener_get_peer(const struct http_listener *listener, int fd,
  * Fills `grant` whatever the result. Returns ERR_DENIED without valid credentials,
  * ERR_REFUSED if they do not suffice, and ERR_IO if they cannot be verified now. After
  * ERR_BUSY, the request must wait for the server's resume function and try again. */
-MUST_CHECK enum err http_authorize(const struct http_listener *listener,
+[[nodiscard]] enum err http_authorize(const struct http_listener *listener,
     const struct http_principal *peer, struct str authorization, enum http_permission permission,
     struct http_grant *grant, struct diag *diag);
 /* Frees what the grant owns, and leaves it empty. Accepts a zeroed one. */

@@ -76,7 +76,7 @@ next_line(struct str *text)
 
 /* Parses the rest of the line into the list's next token. A token has one scope, because a
  * second line must not widen the first unnoticed. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_scope(struct str line, struct list *list, struct diag *diag)
 {
 	struct token *token = &list->items[list->n];
@@ -101,7 +101,7 @@ read_scope(struct str line, struct list *list, struct diag *diag)
 }
 
 /* Parses one line. Error messages never include the token. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 {
 	struct str name = next_word(&line), secret = next_word(&line);
@@ -130,7 +130,7 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_list(const char *path, struct list *list, struct diag *diag)
 {
 	struct diag cause = { 0 };

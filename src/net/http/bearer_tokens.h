@@ -15,11 +15,11 @@ struct tokens;
 
 /* Loads a file of "ROLE TOKEN [NAMESPACE]" and "user TOKEN NAME" lines, and '#' comments. Returns
  * ERR_DENIED if other users can read it, and ERR_INVAL or ERR_LIMIT with the line number. */
-MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret, struct diag *diag);
+[[nodiscard]] enum err tokens_open(const char *path, struct tokens **ret, struct diag *diag);
 void tokens_free(struct tokens *tokens); /* Accepts NULL. */
 /* Reads the file once it has changed and stayed stable for two calls. If it is
  * invalid, returns the error once. It may run on another thread, beside lookups. */
-MUST_CHECK enum err tokens_prepare_reload(struct tokens *tokens, struct diag *diag);
+[[nodiscard]] enum err tokens_prepare_reload(struct tokens *tokens, struct diag *diag);
 /* Switches to the tokens that tokens_prepare_reload() has read. Returns false if
  * there are none. */
 bool tokens_commit_reload(struct tokens *tokens);

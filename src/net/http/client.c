@@ -120,7 +120,7 @@ call_detach(struct http_call *call)
 		client_set_streams(client, client->n_streams - 1);
 	else
 		client->n_calls--;
-	IGNORE_RESULT(curl_multi_remove_handle(client->multi, call->easy));
+	(void)curl_multi_remove_handle(client->multi, call->easy);
 }
 
 static void
@@ -162,7 +162,7 @@ call_status(const struct http_call *call)
 {
 	long status = 0;
 
-	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &status));
+	(void)curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &status);
 	return (unsigned)status;
 }
 
@@ -179,7 +179,7 @@ call_report(struct http_call *call, CURLcode code)
 	};
 	curl_off_t wait_s = 0;
 
-	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_RETRY_AFTER, &wait_s));
+	(void)curl_easy_getinfo(call->easy, CURLINFO_RETRY_AFTER, &wait_s);
 	reply.retry_after_s = wait_s < 0 ? 0 : (unsigned)MIN(wait_s, (curl_off_t)INT32_MAX);
 	if (reply.e == ERR_LIMIT)
 		reply.text = "the response is too large";
@@ -231,7 +231,7 @@ client_deliver(struct http_client *client)
 		struct http_call *call = NULL;
 
 		assert(message->msg == CURLMSG_DONE);
-		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &call));
+		(void)curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &call);
 		assert(call != NULL);
 		if (code == CURLE_OK && call_follow_redirect(call, &code))
 			continue;
@@ -286,7 +286,7 @@ watch_new(struct http_client *client, curl_socket_t fd)
 	}
 	watch->poll.data = watch;
 	client->handles++;
-	IGNORE_RESULT(curl_multi_assign(client->multi, fd, watch));
+	(void)curl_multi_assign(client->multi, fd, watch);
 	return watch;
 }
 
@@ -397,7 +397,7 @@ write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
 	    &((const struct sockaddr_in *)(const void *)to)->sin_addr;
 
 	if (inet_ntop(to->sa_family, at, ret, INET6_ADDRSTRLEN) == NULL)
-		IGNORE_RESULT(snprintf(ret, INET6_ADDRSTRLEN, "the address"));
+		(void)snprintf(ret, INET6_ADDRSTRLEN, "the address");
 }
 
 /* Checks the resolved address just before connecting, which defeats DNS rebinding. */
@@ -580,7 +580,7 @@ call_prepare(struct http_call *call, const char *url, struct diag *diag)
 		return e;
 	call->options.url = arena_strdup(call->arena, url);
 	if (call->easy != NULL)
-		IGNORE_RESULT(curl_multi_remove_handle(call->client->multi, call->easy));
+		(void)curl_multi_remove_handle(call->client->multi, call->easy);
 	curl_easy_cleanup(call->easy);
 	curl_slist_free_all(call->headers);
 	call->headers = NULL;
@@ -739,6 +739,6 @@ http_client_free(struct http_client *client)
 		http_call_cancel(call);
 	}
 	/* This closes idle connections and their poll handles. */
-	IGNORE_RESULT(curl_multi_cleanup(client->multi));
+	(void)curl_multi_cleanup(client->multi);
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
 }

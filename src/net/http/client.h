@@ -6,7 +6,6 @@
  * a client only on its loop's thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "base/base.h"
@@ -80,7 +79,7 @@ void http_client_free(struct http_client *client);
 /* Starts a request. Fails like egress_route_find(), with ERR_INVAL for too many headers, or with
  * ERR_BUSY at HTTP_CALLS_MAX; the callback is then not called. `ret` may be
  * NULL, and `*ret` is valid until the callback. */
-MUST_CHECK enum err http_call(struct http_client *client, const struct http_call_options *options,
+[[nodiscard]] enum err http_call(struct http_client *client, const struct http_call_options *options,
     struct http_call **ret, struct diag *diag);
 /* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);

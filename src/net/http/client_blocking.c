@@ -34,9 +34,9 @@ http_call_blocking(const struct http_call_options *options, struct arena *arena)
 	call.reply.e = http_call(client, &request, NULL, &diag);
 	call.reply.text = arena_strdup(arena, diag.text);
 	if (call.reply.e == OK)
-		IGNORE_RESULT(uv_run(&call.loop, UV_RUN_DEFAULT));
+		(void)uv_run(&call.loop, UV_RUN_DEFAULT);
 	http_client_free(client);
-	IGNORE_RESULT(uv_run(&call.loop, UV_RUN_DEFAULT));
+	(void)uv_run(&call.loop, UV_RUN_DEFAULT);
 	MUST(uv_loop_close(&call.loop) == 0);
 	return call.reply;
 }

@@ -41,23 +41,23 @@ static bool
 get_client_name(const struct http_principal *principal, char out[PKI_URI_MAX])
 {
 	if (principal->user != NULL) {
-		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s", principal->user->name));
+		(void)snprintf(out, PKI_URI_MAX, "%s", principal->user->name);
 		return true;
 	}
 	if (principal->namespace[0] != '\0') {
-		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "namespace %s", principal->namespace));
+		(void)snprintf(out, PKI_URI_MAX, "namespace %s", principal->namespace);
 		return true;
 	}
 	if (principal->certified)
 		pki_identity_write(&principal->identity, out);
 	else if (principal->token != HTTP_ANONYMOUS)
-		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "the token in line %u",
-		    principal->token_line));
+		(void)snprintf(out, PKI_URI_MAX, "the token in line %u",
+		    principal->token_line);
 	else if (principal->local)
-		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "user %u", (unsigned)principal->uid));
+		(void)snprintf(out, PKI_URI_MAX, "user %u", (unsigned)principal->uid);
 	else
-		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s",
-		    principal->remote_host[0] == '\0' ? "somebody" : principal->remote_host));
+		(void)snprintf(out, PKI_URI_MAX, "%s",
+		    principal->remote_host[0] == '\0' ? "somebody" : principal->remote_host);
 	return principal->certified || principal->token != HTTP_ANONYMOUS || principal->local ||
 	    principal->remote_host[0] != '\0';
 }
@@ -81,7 +81,7 @@ quota_acquire(struct client_quota *quota, const struct http_principal *principal
 	if (holder == NULL) {
 		holder = mem_zalloc(sizeof(*holder));
 		memcpy(holder->name, name, strlen(name) + 1);
-		IGNORE_RESULT(map_put(&quota->holders, str_from_c(holder->name), holder));
+		(void)map_put(&quota->holders, str_from_c(holder->name), holder);
 	}
 	holder->n_slots++;
 	quota->n++;
@@ -96,7 +96,7 @@ quota_release(struct client_quota *quota, struct quota_holder *holder)
 	quota->n--;
 	if (--holder->n_slots != 0)
 		return;
-	IGNORE_RESULT(map_delete(&quota->holders, str_from_c(holder->name)));
+	(void)map_delete(&quota->holders, str_from_c(holder->name));
 	mem_free(holder);
 	if (quota->n != 0)
 		return;

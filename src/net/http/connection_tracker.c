@@ -63,7 +63,7 @@ conn_is_expired(const struct http_conn *conn, int64_t now_ns)
 static void
 conn_shutdown(struct http_conn *conn)
 {
-	IGNORE_RESULT(shutdown(conn->fd, SHUT_RDWR));
+	(void)shutdown(conn->fd, SHUT_RDWR);
 	handshake_throttle_drop(conn->set->throttle, conn->connection);
 	conn->since_ns = INT64_MAX; /* marks the connection as dropped */
 }

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <microhttpd.h>
-#include <stdbool.h>
 
 #include "net/http/client_quota.h"
 
@@ -51,7 +50,7 @@ bool http_conn_peer_closed(struct MHD_Connection *connection);
 void http_conn_drop(struct MHD_Connection *connection);
 /* Returns the identity in a TLS client's certificate. Returns ERR_NOTFOUND if there is
  * none, or ERR_DENIED if it is not valid now. */
-MUST_CHECK enum err http_conn_get_identity(struct MHD_Connection *connection, const struct pki *pki,
+[[nodiscard]] enum err http_conn_get_identity(struct MHD_Connection *connection, const struct pki *pki,
     struct pki_identity *ret, struct diag *diag);
 /* Drops connections that have missed their deadline, or whose certificate is no
  * longer valid. */

@@ -4,8 +4,6 @@
  * tenant reaches only the hosts that the operator has listed. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/base.h"
 
 enum { EGRESS_ENTRIES_MAX = 64 };
@@ -35,23 +33,23 @@ struct egress_allowlist {
 /* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8", or a host such as
  * "git.example" or "*.git.example", which it borrows. Returns
  * ERR_INVAL for bad syntax, or ERR_LIMIT if the list is full. */
-MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist, const char *entry,
+[[nodiscard]] enum err egress_allowlist_add(struct egress_allowlist *allowlist, const char *entry,
     struct diag *diag);
 
 /* Returns OK if connecting to `address`, an IP address as text, is allowed, ERR_DENIED if it is
  * not, and ERR_INVAL for other text. A wide network such as 0.0.0.0/0 does not allow this host or
  * the special networks inside it: only an entry within such a network does. Thread-safe. */
-MUST_CHECK enum err egress_allowlist_check(const struct egress_allowlist *allowlist,
+[[nodiscard]] enum err egress_allowlist_check(const struct egress_allowlist *allowlist,
     const char *address, struct diag *diag);
 
 /* Checks an address to which the name `host` has resolved. A listed host may also have the
  * addresses that an empty allowlist permits. Thread-safe. */
-MUST_CHECK enum err egress_allowlist_check_resolved(const struct egress_allowlist *allowlist,
+[[nodiscard]] enum err egress_allowlist_check_resolved(const struct egress_allowlist *allowlist,
     const char *host, const char *address, struct diag *diag);
 
 /* Returns OK if a proxy may be asked for `host`, a name or an IP address, and ERR_DENIED if not.
  * Thread-safe. */
-MUST_CHECK enum err egress_allowlist_check_proxied(const struct egress_allowlist *allowlist,
+[[nodiscard]] enum err egress_allowlist_check_proxied(const struct egress_allowlist *allowlist,
     const char *host, struct diag *diag);
 
 /* Returns true if `text` is an IPv4 or IPv6 address. */

@@ -23,7 +23,7 @@ bool http_proxy_is_valid(const char *proxy);
  * reached directly. Returns ERR_INVAL for a malformed URL or proxy variable, and ERR_DENIED if
  * `allowlist`, which may be NULL, forbids the host. On a direct route, the caller must still check
  * each resolved address. Errors quote only the URL's host, because the rest may be secret. */
-MUST_CHECK enum err egress_route_find(const char *url, const char *proxy,
+[[nodiscard]] enum err egress_route_find(const char *url, const char *proxy,
     const struct egress_allowlist *allowlist, struct arena *arena, struct egress_route *ret,
     struct diag *diag);
 

@@ -94,7 +94,7 @@ framing_check_head(struct MHD_Connection *connection, const char *method, const 
 
 	if (!consists_of(method, TOKEN_CHARACTERS) || strpbrk(target, " \t\v\f\r") != NULL)
 		return "the request line has an invalid character";
-	IGNORE_RESULT(MHD_get_connection_values(connection, MHD_HEADER_KIND, scan_field, &scan));
+	(void)MHD_get_connection_values(connection, MHD_HEADER_KIND, scan_field, &scan);
 	if (scan.error != NULL)
 		return scan.error;
 	if (scan.n_lengths + scan.n_encodings > 1)
@@ -114,7 +114,7 @@ framing_check_trailers(struct MHD_Connection *connection)
 {
 	struct field_scan scan = { 0 };
 
-	IGNORE_RESULT(MHD_get_connection_values(connection, MHD_FOOTER_KIND, scan_field, &scan));
+	(void)MHD_get_connection_values(connection, MHD_FOOTER_KIND, scan_field, &scan);
 	/* Every valid header must pass here: if the final CRLF arrives in two parts, version 0.9
 	 * repeats the last header as a trailer. */
 	return scan.n_lengths != 0 ? "Content-Length must not be a trailer" : scan.error;

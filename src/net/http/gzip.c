@@ -37,7 +37,7 @@ gzip_decompress(struct str bytes, size_t max, struct buf *out, struct diag *diag
 		if (status == Z_STREAM_END && stream.avail_in > 0)
 			status = inflateReset(&stream);
 	}
-	IGNORE_RESULT(inflateEnd(&stream));
+	(void)inflateEnd(&stream);
 	if (out->len - before > max)
 		return err_set(diag, ERR_LIMIT, "compressed request body too large");
 	return status == Z_STREAM_END ?
@@ -64,11 +64,11 @@ gzip_compress(struct buf *text)
 		do {
 			stream.next_out = chunk;
 			stream.avail_out = sizeof(chunk);
-			IGNORE_RESULT(deflate(&stream, rest.len == 0 ? Z_FINISH : Z_NO_FLUSH));
+			(void)deflate(&stream, rest.len == 0 ? Z_FINISH : Z_NO_FLUSH);
 			buf_add(&out, chunk, sizeof(chunk) - stream.avail_out);
 		} while (stream.avail_out == 0);
 	} while (rest.len > 0);
-	IGNORE_RESULT(deflateEnd(&stream));
+	(void)deflateEnd(&stream);
 	buf_fini(text);
 	*text = out;
 }

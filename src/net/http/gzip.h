@@ -5,7 +5,7 @@
 
 /* Decompresses one layer of gzip and appends the result. Returns ERR_SYNTAX for
  * invalid data, and stops early with ERR_LIMIT above `max` bytes. */
-MUST_CHECK enum err gzip_decompress(struct str bytes, size_t max, struct buf *out,
+[[nodiscard]] enum err gzip_decompress(struct str bytes, size_t max, struct buf *out,
     struct diag *diag);
 /* Compresses the buffer in place. */
 void gzip_compress(struct buf *text);

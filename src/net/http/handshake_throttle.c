@@ -54,7 +54,7 @@ list_remove(struct MHD_Connection **list, size_t *n, const struct MHD_Connection
 static void
 drop_unread(int fd)
 {
-	IGNORE_RESULT(recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT));
+	(void)recv(fd, NULL, UNREAD_MAX, MSG_TRUNC | MSG_DONTWAIT);
 }
 
 /* Resumes a connection. Returns false if it was not suspended. */
@@ -79,7 +79,7 @@ void
 handshake_throttle_remove(struct handshake_throttle *throttle, struct MHD_Connection *connection)
 {
 	if (throttle != NULL)
-		IGNORE_RESULT(list_remove(throttle->active.items, &throttle->active.n, connection));
+		(void)list_remove(throttle->active.items, &throttle->active.n, connection);
 }
 
 void
@@ -106,7 +106,7 @@ handshake_throttle_sweep(struct handshake_throttle *throttle)
 		if (tls_is_open(session))
 			continue;
 		if (epoll_ctl(throttle->fd, EPOLL_CTL_ADD, get_socket(connection), &event) != 0) {
-			IGNORE_RESULT(shutdown(get_socket(connection), SHUT_RDWR));
+			(void)shutdown(get_socket(connection), SHUT_RDWR);
 			continue;
 		}
 		MHD_suspend_connection(connection);
@@ -204,7 +204,7 @@ handshake_throttle_free(struct handshake_throttle *throttle)
 	if (throttle == NULL)
 		return;
 	for (size_t i = 0; i < throttle->waiting.n; i++) {
-		IGNORE_RESULT(shutdown(get_socket(throttle->waiting.items[i]), SHUT_RDWR));
+		(void)shutdown(get_socket(throttle->waiting.items[i]), SHUT_RDWR);
 		MHD_resume_connection(throttle->waiting.items[i]);
 	}
 	uv_close((uv_handle_t *)&throttle->poll, throttle_on_closed);

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <microhttpd.h>
-#include <stdbool.h>
 #include <uv.h>
 
 #include "base/base.h"
@@ -12,7 +11,7 @@ struct handshake_throttle;
 
 /* Creates a throttle, or returns ERR_IO. `run` must run libmicrohttpd once and
  * then call handshake_throttle_sweep(). */
-MUST_CHECK enum err handshake_throttle_new(uv_loop_t *loop, void (*run)(void *server), void *server,
+[[nodiscard]] enum err handshake_throttle_new(uv_loop_t *loop, void (*run)(void *server), void *server,
     struct handshake_throttle **ret, struct diag *diag);
 /* Resumes all suspended connections, which libmicrohttpd requires before it
  * stops. Memory is freed in the next loop iteration. */

@@ -23,11 +23,11 @@ admit(struct MHD_Connection *connection, size_t bytes)
 	fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 	info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
 	if (info != NULL && info->tls_session != NULL)
-		IGNORE_RESULT(gnutls_record_send(info->tls_session, response, strlen(response)));
+		(void)gnutls_record_send(info->tls_session, response, strlen(response));
 	else
-		IGNORE_RESULT(send(fd, response, strlen(response), MSG_NOSIGNAL));
+		(void)send(fd, response, strlen(response), MSG_NOSIGNAL);
 	/* This prevents a second response. */
-	IGNORE_RESULT(shutdown(fd, SHUT_WR));
+	(void)shutdown(fd, SHUT_WR);
 	return false;
 }
 
@@ -44,7 +44,7 @@ parameter_bytes(const char *target)
 void
 header_budget_check_target(struct MHD_Connection *connection, const char *target)
 {
-	IGNORE_RESULT(admit(connection, strlen(target) + parameter_bytes(target)));
+	(void)admit(connection, strlen(target) + parameter_bytes(target));
 }
 
 bool

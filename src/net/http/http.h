@@ -6,7 +6,6 @@
  * every function here on that thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "base/base.h"
@@ -146,11 +145,11 @@ struct http_server;
 /* Starts listening. An unknown path gets 404, a wrong method 405 and an
  * oversized body 413. The pointers in `config` must outlive the server. Fails
  * like http_listener_open() and http_permission_check(). */
-MUST_CHECK enum err http_server_new(uv_loop_t *loop, const struct http_config *config,
+[[nodiscard]] enum err http_server_new(uv_loop_t *loop, const struct http_config *config,
     struct http_server **ret, struct diag *diag);
 /* Uses the current certificate for new connections. On error, keeps the old
  * one. Accepts NULL. */
-MUST_CHECK enum err http_server_reload_tls(struct http_server *server, struct diag *diag);
+[[nodiscard]] enum err http_server_reload_tls(struct http_server *server, struct diag *diag);
 /* Authorizes the requests again for which `authenticate` returned ERR_BUSY. Call it outside
  * any handler. Accepts NULL. */
 void http_server_resume(struct http_server *server);

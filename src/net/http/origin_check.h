@@ -2,8 +2,6 @@
  * DNS rebinding. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/base.h"
 
 /* Returns true if HOST[:PORT] is localhost or a loopback address. */

@@ -30,7 +30,7 @@ http_fail(struct http_response *response, unsigned status, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	utf8_sanitize(text); /* The text can quote arbitrary request bytes. */
 	response->status = status;

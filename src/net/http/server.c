@@ -192,7 +192,7 @@ authorize(const struct http_server *server, const struct http_route *route,
 	request->namespace = str_from_c(pending->grant.principal.namespace);
 	pending->awaits_identity = e == ERR_BUSY;
 	if (e == ERR_BUSY)
-		IGNORE_RESULT(http_defer(request) != NULL);
+		(void)http_defer(request);
 	else if (e == ERR_DENIED && certificate.code == ERR_DENIED)
 		http_fail(response, MHD_HTTP_UNAUTHORIZED, "%s: %s", diag.text, certificate.text);
 	else if (e != OK)
@@ -254,7 +254,7 @@ static void
 add_header(struct MHD_Response *mhd_response, const char *name, const char *value)
 {
 	if (value != NULL)
-		IGNORE_RESULT(MHD_add_response_header(mhd_response, name, value));
+		(void)MHD_add_response_header(mhd_response, name, value);
 }
 
 static void
@@ -282,7 +282,7 @@ response_add_headers(const struct http_server *server, struct MHD_Response *mhd_
 		add_header(mhd_response, MHD_HTTP_HEADER_VARY, "Accept-Encoding");
 	for (; field != NULL && field->name != NULL; field++)
 		add_header(mhd_response, field->name, field->value);
-	IGNORE_RESULT(snprintf(retry, sizeof(retry), "%u", response->retry_after_s));
+	(void)snprintf(retry, sizeof(retry), "%u", response->retry_after_s);
 	if (response->retry_after_s != 0)
 		add_header(mhd_response, MHD_HTTP_HEADER_RETRY_AFTER, retry);
 	if (response->status == MHD_HTTP_UNAUTHORIZED)
@@ -369,8 +369,8 @@ http_headers(const struct http_request *request,
 	struct header_reader reader = { fn, ctx,
 		pending->grant.principal.user != NULL || request->namespace.len != 0 };
 
-	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND, header_read,
-	    &reader));
+	(void)MHD_get_connection_values(pending->connection, MHD_HEADER_KIND, header_read,
+	    &reader);
 }
 
 const char *
@@ -480,7 +480,7 @@ abort_deferred(struct http_server *server)
 		pending_resume(server->deferred);
 	}
 	streams_abort(&server->streams);
-	IGNORE_RESULT(MHD_run(server->daemon));
+	(void)MHD_run(server->daemon);
 }
 
 struct http_stream *
@@ -679,7 +679,7 @@ http_run(struct http_server *server, int64_t handlers_ms)
 	server->running = true;
 	server->run_ends_ns = clock_mono_ns() + handlers_ms * NS_PER_MS;
 	http_conns_start_run(&server->conns);
-	IGNORE_RESULT(MHD_run(server->daemon));
+	(void)MHD_run(server->daemon);
 	server->running = false;
 	handshake_throttle_sweep(server->conns.throttle);
 	if (server->suspended != NULL)
@@ -711,7 +711,7 @@ http_poll(uv_timer_t *timer)
 static void
 http_soon(uv_idle_t *soon)
 {
-	IGNORE_RESULT(uv_idle_stop(soon));
+	(void)uv_idle_stop(soon);
 	http_run(soon->data, LIMIT_LOOP_SLICE_MS);
 }
 
@@ -724,7 +724,7 @@ http_run_soon(void *data)
 	struct http_server *server = data;
 
 	if (!server->stopping)
-		IGNORE_RESULT(uv_idle_start(&server->soon, http_soon));
+		(void)uv_idle_start(&server->soon, http_soon);
 }
 
 static void

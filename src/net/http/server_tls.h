@@ -11,7 +11,7 @@ struct pki_pem tls_pem(const struct http_listener_config *config);
 
 /* Copies a listener's current certificate and key. Returns ERR_INVAL if
  * GnuTLS rejects them. */
-MUST_CHECK enum err tls_new(const struct http_listener_config *config, struct tls **ret,
+[[nodiscard]] enum err tls_new(const struct http_listener_config *config, struct tls **ret,
     struct diag *diag);
 
 /* Adds a reference and returns `tls`. Accepts NULL. */
@@ -33,7 +33,7 @@ bool tls_has_answered(void *session);
 bool tls_wants_write(void *session);
 /* Verifies the client certificate and creates its peer. Returns
  * ERR_NOTFOUND if there is none, or ERR_DENIED with the reason. */
-MUST_CHECK enum err tls_peer(void *session, const struct pki *pki, struct pki_peer **ret,
+[[nodiscard]] enum err tls_peer(void *session, const struct pki *pki, struct pki_peer **ret,
     struct diag *diag);
 
 /* Returns true if a connection has outlived its client certificate from an

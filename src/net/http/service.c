@@ -40,7 +40,7 @@ take_option(struct str *rest, struct str *ret_value)
 {
 	struct str name = str_take_until(rest, "="), value = *rest, ahead;
 
-	IGNORE_RESULT(str_take_until(rest, " ").len);
+	(void)str_take_until(rest, " ");
 	ahead = *rest;
 	while (ahead.len != 0 && str_find(str_take_until(&ahead, " "), STR("="), 0) < 0)
 		*rest = ahead;
@@ -53,7 +53,7 @@ http_service_option(struct str description, const char *name)
 {
 	struct str value;
 
-	IGNORE_RESULT(str_take_until(&description, " ").len);
+	(void)str_take_until(&description, " ");
 	while (description.len != 0)
 		if (str_eq_c(take_option(&description, &value), name))
 			return value;

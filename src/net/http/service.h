@@ -57,20 +57,20 @@ struct str http_service_url(struct str description);
 struct str http_service_option(struct str description, const char *name);
 
 /* Parses "URL [OPTION=VALUE]..." into `arena`. Returns ERR_INVAL. */
-MUST_CHECK enum err http_service_parse(struct str description, unsigned flags, struct arena *arena,
+[[nodiscard]] enum err http_service_parse(struct str description, unsigned flags, struct arena *arena,
     struct http_service *ret, struct diag *diag);
 
 /* Reads the current credentials into `arena`. The result also borrows from `service`. Returns
  * ERR_IO for a file that is unreadable or malformed. */
-MUST_CHECK enum err http_service_load(const struct http_service *service, struct arena *arena,
+[[nodiscard]] enum err http_service_load(const struct http_service *service, struct arena *arena,
     struct http_access *ret, struct diag *diag);
 
 /* Parses and loads a description in one step. */
-MUST_CHECK enum err http_service_read(struct str description, unsigned flags, struct arena *arena,
+[[nodiscard]] enum err http_service_read(struct str description, unsigned flags, struct arena *arena,
     struct http_access *ret, struct diag *diag);
 
 /* Returns ERR_INVAL, with a message that begins with `key`, if http_service_read() would fail. */
-MUST_CHECK enum err http_service_check(const char *key, struct str description, unsigned flags,
+[[nodiscard]] enum err http_service_check(const char *key, struct str description, unsigned flags,
     struct diag *diag);
 
 /* Returns a deep copy in `arena`. */

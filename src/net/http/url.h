@@ -2,8 +2,6 @@
  * agree on them. All functions are thread-safe. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/base.h"
 
 /* Returns true if the URL begins with https://. */

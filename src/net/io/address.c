@@ -62,7 +62,7 @@ wildcard_host(void)
 	socklen_t len = sizeof(v6_only);
 
 	if (fd >= 0) {
-		IGNORE_RESULT(getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, &len));
+		(void)getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, &len);
 		close(fd);
 	}
 	return v6_only ? "0.0.0.0" : "::";
@@ -265,7 +265,7 @@ net_unix_clear(const char *path, int type, struct diag *diag)
 	if (fd < 0)
 		return err_errno(diag, "socket");
 	status = connect(fd, (const struct sockaddr *)&un, sizeof(un));
-	IGNORE_RESULT(close(fd));
+	(void)close(fd);
 	if (status == 0)
 		return err_set(diag, ERR_EXISTS, "%s: another process is listening on this socket",
 		    path);
@@ -290,7 +290,7 @@ net_socket_open(const struct net_address *address, int type, unsigned mode, int 
 		return err_errno(diag, "socket");
 	/* With UDP, this option would let two processes share the port. */
 	if (type == SOCK_STREAM)
-		IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)));
+		(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	is_bound = bind(fd, (const struct sockaddr *)&address->sockaddr, address->len) == 0;
 	/* No client can connect before listen(), so the mode applies to all. */
 	if (is_bound && (path == NULL || mode == 0 || chmod(path, mode) == 0) &&
@@ -300,8 +300,8 @@ net_socket_open(const struct net_address *address, int type, unsigned mode, int 
 	}
 	e = err_errno(diag, address->text);
 	if (is_bound && path != NULL)
-		IGNORE_RESULT(unlink(path));
-	IGNORE_RESULT(close(fd));
+		(void)unlink(path);
+	(void)close(fd);
 	return e;
 }
 
@@ -310,7 +310,7 @@ net_socket_port(int fd)
 {
 	struct sockaddr_storage bound = { 0 };
 
-	IGNORE_RESULT(getsockname(fd, (struct sockaddr *)&bound, &(socklen_t){ sizeof(bound) }));
+	(void)getsockname(fd, (struct sockaddr *)&bound, &(socklen_t){ sizeof(bound) });
 	if (bound.ss_family == AF_INET6)
 		return ntohs(((struct sockaddr_in6 *)&bound)->sin6_port);
 	return bound.ss_family == AF_INET ? ntohs(((struct sockaddr_in *)&bound)->sin_port) : 0;

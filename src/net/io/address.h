@@ -2,7 +2,6 @@
 #pragma once
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 
@@ -23,12 +22,12 @@ struct net_address {
 /* Parses "127.0.0.1:7000", "[::1]:7000", "localhost:7000", "unix:/path" or
  * "/path". localhost is 127.0.0.1 if the host has it, and otherwise ::1. ":7000" means all
  * addresses of both IP versions. Other host names are not resolved. Returns ERR_INVAL. */
-MUST_CHECK enum err net_address_parse(const char *text, struct net_address *ret_address,
+[[nodiscard]] enum err net_address_parse(const char *text, struct net_address *ret_address,
     struct diag *diag);
 
 /* Parses an address to connect to. It works like net_address_parse(), but needs a host, which
  * may be a DNS name, such as "ctl1.example:7000", which net_connect() resolves. */
-MUST_CHECK enum err net_address_parse_remote(const char *text, struct net_address *ret_address,
+[[nodiscard]] enum err net_address_parse_remote(const char *text, struct net_address *ret_address,
     struct diag *diag);
 
 /* Returns true if `host` has only the characters of a DNS name or IPv4 address. */
@@ -40,11 +39,11 @@ bool net_address_is_unix(const struct net_address *address);
 const char *net_address_path(const struct net_address *address);
 /* Removes a stale Unix socket at `path`. Returns ERR_EXISTS if a process
  * listens on it or the file is not a socket. */
-MUST_CHECK enum err net_unix_clear(const char *path, int type, struct diag *diag);
+[[nodiscard]] enum err net_unix_clear(const char *path, int type, struct diag *diag);
 /* Opens a nonblocking socket of `type`, bound to `address`. A stream socket also listens. A Unix
  * socket gets `mode` unless that is 0, and the caller must unlink it. Fails like
  * net_unix_clear(), or with ERR_IO. */
-MUST_CHECK enum err net_socket_open(const struct net_address *address, int type, unsigned mode,
+[[nodiscard]] enum err net_socket_open(const struct net_address *address, int type, unsigned mode,
     int *ret_fd, struct diag *diag);
 /* Returns the local port of a socket, or 0 if it has none. */
 unsigned net_socket_port(int fd);

@@ -46,7 +46,7 @@ conn_limit_add(struct conn_limit *limit, struct conn_slot *slot, struct str host
 	if (host == NULL) {
 		host = mem_zalloc(sizeof(*host));
 		host->name = mem_memdup0(host_name.p, host_name.len);
-		IGNORE_RESULT(map_put(&limit->hosts, str_from(host->name, host_name.len), host));
+		(void)map_put(&limit->hosts, str_from(host->name, host_name.len), host);
 	}
 	host->n++;
 	limit->n_all++;
@@ -68,7 +68,7 @@ conn_limit_remove(struct conn_limit *limit, struct conn_slot *slot)
 	slot->host = NULL;
 	if (--host->n != 0)
 		return;
-	IGNORE_RESULT(map_delete(&limit->hosts, str_from_c(host->name)));
+	(void)map_delete(&limit->hosts, str_from_c(host->name));
 	mem_free(host->name);
 	mem_free(host);
 }

@@ -2,7 +2,6 @@
  * does no I/O. Not thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/base.h"

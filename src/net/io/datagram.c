@@ -51,7 +51,7 @@ listener_closed(uv_handle_t *handle)
 
 	close(listener->fd);
 	if (listener->path != NULL)
-		IGNORE_RESULT(unlink(listener->path));
+		(void)unlink(listener->path);
 	mem_free(listener->path);
 	mem_free(listener);
 }
@@ -88,10 +88,10 @@ datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn,
 	listener->fd = fd;
 	if (net_address_is_unix(&address)) {
 		listener->path = mem_strdup(net_address_path(&address));
-		IGNORE_RESULT(chmod(listener->path, LISTEN_MODE));
+		(void)chmod(listener->path, LISTEN_MODE);
 	}
 	/* The kernel clamps the size to its limit. */
-	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)));
+	(void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size));
 	MUST(uv_poll_init(loop, &listener->poll, listener->fd) == 0);
 	listener->poll.data = listener;
 	MUST(uv_poll_start(&listener->poll, UV_READABLE, listener_readable) == 0);

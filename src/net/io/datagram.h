@@ -10,7 +10,7 @@ typedef void datagram_fn(void *owner, struct str packet);
 
 /* Listens on `address`, a UDP HOST:PORT or "unix:PATH", and calls `fn` for each
  * datagram. Returns ERR_DENIED for a non-local address without `insecure`. */
-MUST_CHECK enum err datagram_open(uv_loop_t *loop, const char *address, bool insecure,
+[[nodiscard]] enum err datagram_open(uv_loop_t *loop, const char *address, bool insecure,
     datagram_fn *fn, void *owner, struct datagram_listener **ret, struct diag *diag);
 
 /* Closes the listener asynchronously. Accepts NULL. */
@@ -23,5 +23,5 @@ unsigned datagram_port(const struct datagram_listener *listener);
 void datagram_set_owner(struct datagram_listener *listener, void *owner);
 
 /* Parses and validates an address as datagram_open() does, without binding it. */
-MUST_CHECK enum err datagram_parse_address(const char *text, bool insecure,
+[[nodiscard]] enum err datagram_parse_address(const char *text, bool insecure,
     struct net_address *address, struct diag *diag);

@@ -33,7 +33,7 @@ fd_budget_init(unsigned wanted, const unsigned counts[FD_CONSUMER__COUNT])
 
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < wanted) {
 		files.rlim_cur = MIN(files.rlim_max, (rlim_t)wanted);
-		IGNORE_RESULT(setrlimit(RLIMIT_NOFILE, &files));
+		(void)setrlimit(RLIMIT_NOFILE, &files);
 	}
 	total_weight = 0;
 	for (size_t i = 0; i < FD_CONSUMER__COUNT; i++)

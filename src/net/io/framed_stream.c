@@ -73,7 +73,7 @@ net_stream_shut(struct net_stream *stream, enum err reason, const char *text)
 	stream->state = CLOSING;
 	stream->close_reason = reason;
 	if (reason != OK)
-		IGNORE_RESULT(err_set(&stream->diag, reason, "%s: %s", stream->peer, text));
+		(void)err_set(&stream->diag, reason, "%s: %s", stream->peer, text);
 	uv_close(&stream->h.handle, on_closed);
 	uv_close((uv_handle_t *)&stream->timer, on_closed);
 }
@@ -240,7 +240,7 @@ flush(struct net_stream *stream)
 	stream->batch = (struct buf){ 0 };
 	stream->queued -= bytes.len;
 	if (bytes.len != 0 && stream->state != CLOSING)
-		IGNORE_RESULT(write_plaintext(stream, &bytes));
+		(void)write_plaintext(stream, &bytes);
 	buf_fini(&bytes);
 }
 
@@ -336,7 +336,8 @@ process_tls(struct net_stream *stream)
 	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len, &stream->in, &out,
 	    &diag);
 	buf_clear(&stream->raw);
-	IGNORE_RESULT(out.len != 0 && write_raw(stream, &out) != OK);
+	if (out.len != 0)
+		(void)write_raw(stream, &out);
 	buf_fini(&out);
 	if (e != OK)
 		net_stream_shut(stream, e, diag.text);
@@ -391,7 +392,7 @@ step_handshake(struct net_stream *stream)
 	if (!handshake_budget_allows(budget, now)) {
 		if (stream->throttled_at == 0)
 			stream->throttled_at = now;
-		IGNORE_RESULT(uv_read_stop(&stream->h.stream));
+		(void)uv_read_stop(&stream->h.stream);
 		timer_start(stream, HANDSHAKE_WINDOW_MS);
 		return;
 	}
@@ -402,7 +403,7 @@ step_handshake(struct net_stream *stream)
 	stream->connect_at += now - stream->throttled_at;
 	stream->throttled_at = 0;
 	if (stream->state != CLOSING)
-		IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
+		(void)uv_read_start(&stream->h.stream, on_alloc, on_read);
 }
 
 static void
@@ -444,8 +445,8 @@ net_stream_connected(struct net_stream *stream)
 	int status;
 
 	if (stream->h.handle.type == UV_TCP) {
-		IGNORE_RESULT(uv_tcp_nodelay(&stream->h.tcp, 1));
-		IGNORE_RESULT(uv_tcp_keepalive(&stream->h.tcp, 1, KEEPALIVE_S));
+		(void)uv_tcp_nodelay(&stream->h.tcp, 1);
+		(void)uv_tcp_keepalive(&stream->h.tcp, 1, KEEPALIVE_S);
 	}
 	status = uv_read_start(&stream->h.stream, on_alloc, on_read);
 	if (status != 0) {
@@ -628,7 +629,7 @@ net_stream_finish(struct net_stream *stream)
 		return;
 	}
 	stream->state = FINISHING;
-	IGNORE_RESULT(uv_read_stop(&stream->h.stream));
+	(void)uv_read_stop(&stream->h.stream);
 }
 
 void

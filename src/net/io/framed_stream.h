@@ -16,7 +16,6 @@
  * process ignore SIGPIPE. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -73,16 +72,16 @@ struct net_stream_ops {
 /* Starts connecting. Returns ERR_INVAL for an empty address; other errors
  * arrive through on_close. `ops` and `data` are borrowed until then. A DNS name
  * is resolved for each call, and ERR_NOTFOUND means that this failed. */
-MUST_CHECK enum err net_connect(uv_loop_t *loop, const struct net_address *address,
+[[nodiscard]] enum err net_connect(uv_loop_t *loop, const struct net_address *address,
     const struct net_stream_config *config, const struct net_stream_ops *ops, void *data,
     struct net_stream **ret_stream, struct diag *diag);
 
 /* Queues a copy of one frame. Returns ERR_BUSY if that would exceed `send_max`,
  * ERR_LIMIT if it exceeds `frame_max`, and ERR_CLOSED if the stream is not
  * open. */
-MUST_CHECK enum err net_stream_send(struct net_stream *stream, const void *bytes, size_t len);
+[[nodiscard]] enum err net_stream_send(struct net_stream *stream, const void *bytes, size_t len);
 /* Works like net_stream_send() for the concatenation of `parts`. */
-MUST_CHECK enum err net_stream_sendv(struct net_stream *stream, const struct str parts[],
+[[nodiscard]] enum err net_stream_sendv(struct net_stream *stream, const struct str parts[],
     size_t n_parts);
 
 /* Returns the bytes in the send queue, including headers. */
@@ -111,12 +110,12 @@ void net_stream_mark_authenticated(struct net_stream *stream);
 const struct pki_identity *net_stream_identity(const struct net_stream *stream);
 /* Revalidates the peer's certificate on a long-lived stream. Returns ERR_DENIED
  * if it has expired or its CA is no longer trusted. */
-MUST_CHECK enum err net_stream_recheck(const struct net_stream *stream, struct diag *diag);
+[[nodiscard]] enum err net_stream_recheck(const struct net_stream *stream, struct diag *diag);
 /* Changes the idle timeout, for example after authentication. */
 void net_stream_set_idle_timeout(struct net_stream *stream, unsigned ms);
 /* Returns the peer credentials (SO_PEERCRED) of a Unix socket, or
  * ERR_UNSUPPORTED for TCP. */
-MUST_CHECK enum err net_stream_credentials(const struct net_stream *stream, uid_t *ret_uid,
+[[nodiscard]] enum err net_stream_credentials(const struct net_stream *stream, uid_t *ret_uid,
     gid_t *ret_gid, pid_t *ret_pid);
 /* Returns the peer's address for use in messages. */
 const char *net_stream_peer(const struct net_stream *stream);
@@ -150,11 +149,11 @@ struct net_listener_config {
  * socket is replaced, and a live one gives ERR_EXISTS. Returns ERR_DENIED for a
  * non-loopback address without `pki` or `insecure`, and ERR_IO if binding
  * fails. */
-MUST_CHECK enum err net_listen(uv_loop_t *loop, const struct net_address *address,
+[[nodiscard]] enum err net_listen(uv_loop_t *loop, const struct net_address *address,
     const struct net_listener_config *config, const struct net_stream_ops *ops, void *data,
     struct net_listener **ret_listener, struct diag *diag);
 /* Returns the ERR_DENIED that net_listen() would, without binding. */
-MUST_CHECK enum err net_listen_check(const struct net_address *address,
+[[nodiscard]] enum err net_listen_check(const struct net_address *address,
     const struct net_listener_config *config, struct diag *diag);
 /* Returns the bound TCP port, or 0 for a Unix socket. */
 unsigned net_listener_port(const struct net_listener *listener);

@@ -60,7 +60,7 @@ thread_run(void *data)
 
 	if (recv(fd, &request, sizeof(request), 0) == sizeof(request))
 		resolve(&request, &result);
-	IGNORE_RESULT(send(fd, &result, sizeof(result), MSG_NOSIGNAL));
+	(void)send(fd, &result, sizeof(result), MSG_NOSIGNAL);
 	close(fd);
 	atomic_fetch_sub(&n_threads, 1);
 	return NULL;
@@ -72,8 +72,8 @@ thread_start(struct lookup_thread *thread, struct str host, const char *port, st
 	struct lookup_request request = { "", "" };
 	int fds[2];
 
-	IGNORE_RESULT(snprintf(request.host, sizeof(request.host), STR_FMT, STR_ARG(host)));
-	IGNORE_RESULT(snprintf(request.port, sizeof(request.port), "%.16s", port));
+	(void)snprintf(request.host, sizeof(request.host), STR_FMT, STR_ARG(host));
+	(void)snprintf(request.port, sizeof(request.port), "%.16s", port);
 	if (atomic_load(&n_threads) >= NET_LOOKUPS_MAX)
 		return err_set(diag, ERR_LIMIT, "%d DNS lookups are still unanswered",
 		    NET_LOOKUPS_MAX);
@@ -98,7 +98,7 @@ thread_finish(struct lookup_thread *thread, struct net_addresses *ret)
 
 	MUST(pthread_join(thread->id, NULL) == 0);
 	thread->joined = true;
-	IGNORE_RESULT(recv(thread->fd, &result, sizeof(result), 0));
+	(void)recv(thread->fd, &result, sizeof(result), 0);
 	*ret = result.found;
 	return result.status == 0 ? NULL : gai_strerror(result.status);
 }

@@ -21,7 +21,7 @@ struct net_addresses {
 /* Resolves a host for a program without an event loop, and blocks at most until
  * `deadline_ns` on the monotonic clock. Returns ERR_NOTFOUND if the lookup fails or
  * times out, or an error of net_lookup_start(). */
-MUST_CHECK enum err net_resolve(const char *host, const char *port, int64_t deadline_ns,
+[[nodiscard]] enum err net_resolve(const char *host, const char *port, int64_t deadline_ns,
     struct net_addresses *ret, struct diag *diag);
 
 struct net_lookup;
@@ -33,7 +33,7 @@ typedef void net_lookup_fn(const struct sockaddr *address, const char *error, vo
 /* Resolves the DNS name in `address`, and later calls `fn` on `loop`. Of several
  * results it picks one at random, so that a caller that retries reaches them all.
  * Returns ERR_LIMIT above NET_LOOKUPS_MAX, or ERR_IO. */
-MUST_CHECK enum err net_lookup_start(uv_loop_t *loop, const struct net_address *address,
+[[nodiscard]] enum err net_lookup_start(uv_loop_t *loop, const struct net_address *address,
     net_lookup_fn *fn, void *data, struct net_lookup **ret_lookup, struct diag *diag);
 
 /* Frees a lookup whose callback has not run, without waiting for it. Accepts NULL. */

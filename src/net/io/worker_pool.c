@@ -212,7 +212,7 @@ pool_thread(void *data)
 	struct net_pool *pool = data;
 	struct job *job;
 
-	IGNORE_RESULT(pthread_setschedparam(pthread_self(), SCHED_BATCH, &param));
+	(void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &param);
 	while ((job = pool_next_job(pool)) != NULL) {
 		job->run(job->data);
 		if (job->tenant != NULL) {
@@ -276,7 +276,7 @@ tenant_new(struct net_pool *pool, struct str name)
 		memcpy(tenant->name_bytes, name.p, name.len);
 	tenant->name = str_from(tenant->name_bytes, name.len);
 	tenant->last = &tenant->first;
-	IGNORE_RESULT(map_put(&pool->tenants, tenant->name, tenant));
+	(void)map_put(&pool->tenants, tenant->name, tenant);
 	return tenant;
 }
 
@@ -349,7 +349,7 @@ net_loop_set_low_latency(void)
 		.nice = getpriority(PRIO_PROCESS, 0),
 		.runtime = LOOP_SLICE_NS };
 
-	IGNORE_RESULT(syscall(SYS_sched_setattr, 0, &attr, 0));
+	(void)syscall(SYS_sched_setattr, 0, &attr, 0);
 }
 
 struct net_timer {

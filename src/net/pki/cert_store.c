@@ -111,7 +111,7 @@ pki_read_private(const char *folder, const char *name, char path[PKI_PATH_BYTES]
 	return e != OK ? e : pki_read_file(folder, name, path, text, diag);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 load_ca(struct credentials *c, const char *folder, const char *name, struct diag *diag)
 {
 	STACK_OF(X509) *certs = NULL;
@@ -127,7 +127,7 @@ load_ca(struct credentials *c, const char *folder, const char *name, struct diag
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 load_key(struct credentials *c, const char *folder, const char *name, struct diag *diag)
 {
 	char path[PKI_PATH_BYTES];
@@ -156,7 +156,7 @@ add_der(struct buf *out, X509 *cert)
 
 /* Loads the program's certificate and checks it against the key and the CAs. An
  * expired certificate is accepted. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 load_cert(struct credentials *c, const char *folder, const char *name,
     struct pki_identity *ret_self, struct diag *diag)
 {
@@ -191,7 +191,7 @@ load_cert(struct credentials *c, const char *folder, const char *name,
 	return e == OK ? OK : err_at(diag, e, path, 0, 0, "%s", cause.text);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 load(const char *folder, struct deny_list *deny_list, struct credentials **ret,
     struct pki_identity *ret_self, struct diag *diag)
 {

@@ -51,7 +51,7 @@ add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
 }
 
 /* Adds the subject alternative names: the identity, host names and IP addresses. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_names(X509 *cert, const struct cert_spec *spec, struct diag *diag)
 {
 	GENERAL_NAMES *names = sk_GENERAL_NAME_new_null();
@@ -139,7 +139,7 @@ set_times(X509 *cert, const struct cert_spec *spec)
 		MUST(X509_set1_notAfter(cert, X509_get0_notAfter(spec->issuer)) == 1);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert, struct diag *diag)
 {
 	bool is_ca = spec->is_ca, self_signed = spec->issuer == NULL;
@@ -187,7 +187,7 @@ pki_exists_in(const char *folder, const char *name)
 	return pki_path_in(folder, name, path, NULL) == OK && access(path, F_OK) == 0;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 write_in(const char *folder, const char *name, const void *p, size_t len, struct diag *diag)
 {
 	char path[PKI_PATH_BYTES];
@@ -196,7 +196,7 @@ write_in(const char *folder, const char *name, const void *p, size_t len, struct
 	return e != OK ? e : file_write_atomic(path, p, len, diag);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 write_bio(const char *folder, const char *name, BIO *bio, struct diag *diag)
 {
 	char *text = NULL;
@@ -236,7 +236,7 @@ pki_write_certs(const char *folder, const char *name, STACK_OF(X509) *certs, str
 }
 
 /* Writes the key first, so that the new certificate never appears with the old key. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 write_pair(const char *folder, const char *key_name, EVP_PKEY *key, const char *cert_name,
     X509 *cert, struct diag *diag)
 {
@@ -302,7 +302,7 @@ authority_fini(struct authority *authority)
 	EVP_PKEY_free(authority->key);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 authority_read(const char *folder, const char *cert_name, const char *key_name,
     struct authority *authority, struct diag *diag)
 {
@@ -333,7 +333,7 @@ authority_read(const char *folder, const char *cert_name, const char *key_name,
 }
 
 /* Loads the cluster's root CA, unless all that it signs would be invalid. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 root_read(const char *folder, struct authority *root, struct diag *diag)
 {
 	enum err e = authority_read(folder, CA_CERT, CA_KEY, root, diag);
@@ -354,7 +354,7 @@ root_read(const char *folder, struct authority *root, struct diag *diag)
 }
 
 /* Refuses to overwrite the certificate of a different identity. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_owner(const char *folder, const char *uri, struct diag *diag)
 {
 	char path[PKI_PATH_BYTES], existing_uri[PKI_URI_MAX];
@@ -375,7 +375,7 @@ check_owner(const char *folder, const char *uri, struct diag *diag)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 issue(const struct authority *authority, struct cert_spec *spec, const char *folder,
     struct diag *diag)
 {
@@ -480,7 +480,7 @@ pki_has_issuer(const struct pki *pki)
 }
 
 /* Loads the program's issuer, unless all that it signs would be refused. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 issuer_read(const struct pki *pki, struct authority *issuer, struct diag *diag)
 {
 	struct diag cause = { 0 };

@@ -104,7 +104,7 @@ get_subjects(const X509 *cert)
 	pki_cert_key(cert, subjects.key + strlen(KEY));
 	hex_encode(ASN1_STRING_get0_data(serial),
 	    (size_t)MIN(ASN1_STRING_length(serial), (int)SERIAL_BYTES_MAX), hex);
-	IGNORE_RESULT(pki_subject_from_serial(hex, subjects.serial, NULL));
+	(void)pki_subject_from_serial(hex, subjects.serial, NULL);
 	return subjects;
 }
 
@@ -125,14 +125,14 @@ pki_subject_from_file(const char *path, struct arena *arena, const char **ret_su
 	struct buf text = { 0 };
 	enum err e = file_read(path, PKI_FILE_MAX, &text, diag);
 
-	IGNORE_RESULT(buf_cstr(&text)); /* An empty file must still yield a buffer. */
+	(void)buf_cstr(&text); /* An empty file must still yield a buffer. */
 	if (e == OK)
 		e = pki_read_certs(path, &text, &certs, diag);
 	buf_fini(&text);
 	if (e != OK)
 		return e;
 	subjects = get_subjects(sk_X509_value(certs, 0));
-	IGNORE_RESULT(pki_cert_uri(sk_X509_value(certs, 0), uri, NULL));
+	(void)pki_cert_uri(sk_X509_value(certs, 0), uri, NULL);
 	/* A node agent can enroll any number of keys, so revoking one would not shut it out. */
 	if (pki_identity_parse(str_from_c(uri), &identity, NULL) == OK && is_node_agent(&identity))
 		*ret_subject = arena_printf(arena, "agent/%s/%s", identity.region, identity.name);
@@ -185,7 +185,7 @@ deny_list_unref(struct deny_list *list)
 {
 	if (list == NULL || atomic_fetch_sub(&list->n_refs, 1) != 1)
 		return;
-	IGNORE_RESULT(pthread_mutex_destroy(&list->mutex));
+	(void)pthread_mutex_destroy(&list->mutex);
 	arena_free(list->arena);
 	mem_free(list);
 }

@@ -21,13 +21,13 @@ bool pki_subject_is_valid(struct str subject);
 
 /* Converts a hexadecimal serial number, with optional colons or 0x, to a subject.
  * Returns ERR_INVAL for other text. */
-MUST_CHECK enum err pki_subject_from_serial(const char *text, char out[PKI_SUBJECT_MAX],
+[[nodiscard]] enum err pki_subject_from_serial(const char *text, char out[PKI_SUBJECT_MAX],
     struct diag *diag);
 
 /* Returns the key subject of the first certificate in a PEM file, and its URI and
  * serial number as a description. Both are in `arena`. For a node agent, the subject is its
  * identity instead. Errors name the file. */
-MUST_CHECK enum err pki_subject_from_file(const char *path, struct arena *arena,
+[[nodiscard]] enum err pki_subject_from_file(const char *path, struct arena *arena,
     const char **ret_subject, const char **ret_description, struct diag *diag);
 
 /* Returns the key and serial subjects of the program's own chain, as an array in

@@ -172,7 +172,7 @@ add_request(EVP_PKEY *key, struct buf *out)
 
 /* -- The agent's directory ------------------------------------------------- */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_key(const char *folder, EVP_PKEY **ret, struct diag *diag)
 {
 	char path[PKI_PATH_BYTES];
@@ -234,7 +234,7 @@ find_pinned(STACK_OF(X509) *certs, const unsigned char fingerprint[PKI_FINGERPRI
 	return NULL;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_text(struct str text, const char *label, STACK_OF(X509) **ret, struct diag *diag)
 {
 	const struct buf copy = { (char *)text.p, text.len, text.len };
@@ -245,7 +245,7 @@ read_text(struct str text, const char *label, STACK_OF(X509) **ret, struct diag 
 }
 
 /* Checks that the certificate is trusted and matches the key, region and agent. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_issued_cert(STACK_OF(X509) *certs, STACK_OF(X509) *trusted, EVP_PKEY *key, const char *region,
     const char *agent, struct diag *diag)
 {

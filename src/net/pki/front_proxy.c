@@ -20,7 +20,7 @@ pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret, struc
 	struct buf text = { 0 };
 	enum err e = file_read_regular(path, PKI_FILE_MAX, &text, diag);
 
-	IGNORE_RESULT(buf_cstr(&text)); /* An empty file must still yield a buffer. */
+	(void)buf_cstr(&text); /* An empty file must still yield a buffer. */
 	if (e == OK)
 		e = pki_read_certs(path, &text, &certs, diag);
 	buf_fini(&text);

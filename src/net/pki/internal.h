@@ -45,17 +45,17 @@ struct pki_peer {
 bool pki_is_domain_name(struct str name);
 
 /* Joins `folder` and `name`, or returns ERR_LIMIT. */
-MUST_CHECK enum err pki_path_in(const char *folder, const char *name, char out[PKI_PATH_BYTES],
+[[nodiscard]] enum err pki_path_in(const char *folder, const char *name, char out[PKI_PATH_BYTES],
     struct diag *diag);
 
 /* Reads a file into NUL-terminated `text`, and stores its path for later error
  * messages. */
-MUST_CHECK enum err pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
+[[nodiscard]] enum err pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
     struct buf *text, struct diag *diag);
 
 /* Works like pki_read_file(), but returns ERR_DENIED if other users can access
  * the file. */
-MUST_CHECK enum err pki_read_private(const char *folder, const char *name,
+[[nodiscard]] enum err pki_read_private(const char *folder, const char *name,
     char path[PKI_PATH_BYTES], struct buf *text, struct diag *diag);
 /* Returns the name of the certificate file that pki_open() would use. */
 const char *pki_cert_name(const char *folder);
@@ -64,17 +64,17 @@ const char *pki_cert_name(const char *folder);
 bool pki_exists_in(const char *folder, const char *name);
 
 /* Atomically writes a private key as PKCS #8 PEM with mode 0600. */
-MUST_CHECK enum err pki_write_key(const char *folder, const char *name, EVP_PKEY *key,
+[[nodiscard]] enum err pki_write_key(const char *folder, const char *name, EVP_PKEY *key,
     struct diag *diag);
 
 /* Atomically writes certificates as PEM. */
-MUST_CHECK enum err pki_write_certs(const char *folder, const char *name, STACK_OF(X509) *certs,
+[[nodiscard]] enum err pki_write_certs(const char *folder, const char *name, STACK_OF(X509) *certs,
     struct diag *diag);
 
 /* Creates a store in which each certificate is a trust anchor. The caller frees it. */
 X509_STORE *pki_store_new(STACK_OF(X509) *certs);
 /* Parses concatenated DER certificates into `certs`, or returns ERR_DENIED. */
-MUST_CHECK enum err pki_read_chain(struct str chain, STACK_OF(X509) *certs, struct diag *diag);
+[[nodiscard]] enum err pki_read_chain(struct str chain, STACK_OF(X509) *certs, struct diag *diag);
 /* Returns a certificate's time in Unix nanoseconds, or 0 if it is invalid. */
 int64_t pki_time_ns(const ASN1_TIME *time);
 /* Returns true if `uri` is a path below `issuer`. */
@@ -82,24 +82,24 @@ bool pki_is_below(const char *uri, const char *issuer);
 
 /* Extracts the URI subject alternative name. Returns ERR_DENIED unless there is
  * exactly one. */
-MUST_CHECK enum err pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag);
+[[nodiscard]] enum err pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag);
 /* Extracts the identity of a leaf certificate. Returns ERR_DENIED for a CA or
  * an invalid URI. */
-MUST_CHECK enum err pki_cert_identity(X509 *cert, struct pki_identity *ret_identity,
+[[nodiscard]] enum err pki_cert_identity(X509 *cert, struct pki_identity *ret_identity,
     struct diag *diag);
 /* Verifies the chain in `ctx` and returns the period in which all of it is
  * valid, or ERR_DENIED. */
-MUST_CHECK enum err pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
+[[nodiscard]] enum err pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
     struct diag *diag);
 /* Works like pki_ctx_verify() for `cert` with the untrusted intermediates
  * `others` and X509_V_FLAG_* `flags`. */
-MUST_CHECK enum err pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) *others,
+[[nodiscard]] enum err pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) *others,
     unsigned long flags, int64_t *ret_from_ns, int64_t *ret_until_ns, struct diag *diag);
 /* Authenticates the peer of any listener or dialer: verifies the chain in `ctx` for the
  * context's purpose, the identity, its cluster and the deny list. Returns ERR_DENIED,
  * and sets the context's error for the TLS alert. A NULL `cluster` accepts any.
  * Thread-safe. */
-MUST_CHECK enum err pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
+[[nodiscard]] enum err pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
     struct deny_list *deny_list, struct pki_peer **ret_peer, struct diag *diag);
 
 /* Computes the SHA-256 of a certificate's SubjectPublicKeyInfo. */
@@ -130,14 +130,14 @@ SSL_CTX *pki_tls_new(X509_STORE *store, struct deny_list *deny_list);
 
 /* Parses one or more PEM certificates, or returns ERR_INVAL. `path` is only for
  * errors. */
-MUST_CHECK enum err pki_read_certs(const char *path, const struct buf *text,
+[[nodiscard]] enum err pki_read_certs(const char *path, const struct buf *text,
     STACK_OF(X509) **ret_certs, struct diag *diag);
 
 /* Parses an unencrypted EC or RSA private key. Returns ERR_INVAL or ERR_UNSUPPORTED. */
-MUST_CHECK enum err pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key,
+[[nodiscard]] enum err pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key,
     struct diag *diag);
 /* Parses a PEM CSR and checks its 256-bit EC key and signature, or returns
  * ERR_INVAL. */
-MUST_CHECK enum err pki_read_request(struct str text, X509_REQ **ret, struct diag *diag);
+[[nodiscard]] enum err pki_read_request(struct str text, X509_REQ **ret, struct diag *diag);
 /* Returns OpenSSL's latest error reason and clears its error queue. */
 const char *pki_openssl_error(void);

@@ -22,7 +22,7 @@
 bool node_identity_is_reserved(struct str agent);
 
 /* Returns ERR_INVAL, with an explanation, if the agent ID has the reserved prefix. */
-MUST_CHECK enum err node_identity_refuse(struct str agent, struct diag *diag);
+[[nodiscard]] enum err node_identity_refuse(struct str agent, struct diag *diag);
 
 /* Writes the ID of a node's agent. Different nodes get different IDs. Returns false if `node`
  * cannot be the name of a Kubernetes node. */
@@ -43,6 +43,6 @@ struct node_certificate {
 };
 
 /* Signs the CSR of a node agent. It works and fails like pki_issue_agent(). */
-MUST_CHECK enum err pki_issue_node_agent(const struct pki *pki, const struct node_certificate *node,
+[[nodiscard]] enum err pki_issue_node_agent(const struct pki *pki, const struct node_certificate *node,
     struct str request, int64_t valid_ns, const struct pki_identity *renewed,
     struct buf *certificate, struct diag *diag);

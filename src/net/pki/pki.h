@@ -15,7 +15,6 @@
  * threads". */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"
@@ -53,7 +52,7 @@ struct pki_identity {
 };
 
 /* Parses a SPIFFE ID in one of the three forms, or returns ERR_INVAL. */
-MUST_CHECK enum err pki_identity_parse(struct str uri, struct pki_identity *ret_identity,
+[[nodiscard]] enum err pki_identity_parse(struct str uri, struct pki_identity *ret_identity,
     struct diag *diag);
 /* Formats the identity as a NUL-terminated SPIFFE ID. */
 void pki_identity_write(const struct pki_identity *identity, char out[PKI_URI_MAX]);
@@ -66,11 +65,11 @@ struct pki;
  * cert-manager (ca.crt, tls.crt, tls.key) or SPIRE (bundle.pem, svid.pem,
  * svid_key.pem). Errors name the file. An expired certificate is accepted,
  * because it may be rotated soon; see pki_until_ns(). */
-MUST_CHECK enum err pki_open(const char *folder, struct pki **ret_pki, struct diag *diag);
+[[nodiscard]] enum err pki_open(const char *folder, struct pki **ret_pki, struct diag *diag);
 /* Loads only the CAs of `folder`, for a client that has no certificate. The
  * result serves only for pki_session_new(), and accepts peers of any cluster
  * that those CAs have signed. */
-MUST_CHECK enum err pki_open_anonymous(const char *folder, struct pki **ret_pki, struct diag *diag);
+[[nodiscard]] enum err pki_open_anonymous(const char *folder, struct pki **ret_pki, struct diag *diag);
 /* Returns true if `folder` contains a certificate under a supported name. */
 bool pki_has_certificate(const char *folder);
 
@@ -80,7 +79,7 @@ void pki_close(struct pki *pki);
  * avoids reading half a rotation. Call this every few seconds. If they are invalid,
  * returns the error once. It may run on another thread, beside any function other
  * than itself, pki_commit_reload() and pki_close(). */
-MUST_CHECK enum err pki_prepare_reload(struct pki *pki, struct diag *diag);
+[[nodiscard]] enum err pki_prepare_reload(struct pki *pki, struct diag *diag);
 /* Switches to the files that pki_prepare_reload() has read. Returns false if there
  * are none. */
 bool pki_commit_reload(struct pki *pki);
@@ -134,7 +133,7 @@ struct pki_peer;
 /* Verifies a TLS client's untrusted DER chain, including its extended key usage and
  * the deny list, or returns ERR_DENIED with the reason. This takes about 0.3 ms, so
  * reuse the peer. */
-MUST_CHECK enum err pki_peer_new(const struct pki *pki, struct str chain,
+[[nodiscard]] enum err pki_peer_new(const struct pki *pki, struct str chain,
     struct pki_peer **ret_peer, struct diag *diag);
 void pki_peer_free(struct pki_peer *peer); /* Accepts NULL. */
 /* Returns the identity, which the peer owns. */
@@ -144,9 +143,9 @@ const struct pki_identity *pki_peer_identity(const struct pki_peer *peer);
 int64_t pki_peer_until_ns(const struct pki_peer *peer);
 /* Returns ERR_DENIED if the peer has since expired, been revoked or lost its CA. This
  * is cheap enough for every message, because only a change repeats the work. */
-MUST_CHECK enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer, struct diag *diag);
+[[nodiscard]] enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer, struct diag *diag);
 /* Returns ERR_DENIED if the deny list matches the peer. Thread-safe. */
-MUST_CHECK enum err pki_peer_check_revoked(struct pki_peer *peer, struct diag *diag);
+[[nodiscard]] enum err pki_peer_check_revoked(struct pki_peer *peer, struct diag *diag);
 
 /* -- Front proxies --------------------------------------------------------- */
 
@@ -156,11 +155,11 @@ struct pki_proxy;
 
 /* Loads the proxy's CA from the PEM file `path`. `name` is the required common
  * name. Errors name the file. */
-MUST_CHECK enum err pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret_proxy,
+[[nodiscard]] enum err pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret_proxy,
     struct diag *diag);
 void pki_proxy_free(struct pki_proxy *proxy); /* Accepts NULL. */
 /* Verifies that an untrusted DER chain belongs to the proxy, or returns ERR_DENIED. */
-MUST_CHECK enum err pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
+[[nodiscard]] enum err pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
     struct diag *diag);
 
 /* -- TLS sessions ---------------------------------------------------------- */
@@ -184,7 +183,7 @@ void pki_session_allow_anonymous(struct pki_session *session, const char *protoc
 /* Processes received bytes. Appends decrypted data to `plain` and bytes to send
  * to `out`; after an error, `out` holds the alert. Returns ERR_DENIED if either
  * side rejects the other, or ERR_CLOSED after close_notify. */
-MUST_CHECK enum err pki_session_read(struct pki_session *session, const void *bytes, size_t len,
+[[nodiscard]] enum err pki_session_read(struct pki_session *session, const void *bytes, size_t len,
     struct buf *plain, struct buf *out, struct diag *diag);
 /* Returns true once the handshake is complete. */
 bool pki_session_is_open(const struct pki_session *session);
@@ -193,7 +192,7 @@ void pki_session_write(struct pki_session *session, const void *bytes, size_t le
 /* Returns the peer, or NULL during the handshake or without a client certificate. */
 struct pki_peer *pki_session_peer(const struct pki_session *session);
 /* Calls pki_peer_check() for the session's peer, which must exist. */
-MUST_CHECK enum err pki_session_check(struct pki_session *session, struct diag *diag);
+[[nodiscard]] enum err pki_session_check(struct pki_session *session, struct diag *diag);
 
 /* -- Sessions on other threads --------------------------------------------- */
 
@@ -220,13 +219,13 @@ enum err pki_session_error(struct pki_session *session, int ssl_error, struct di
 
 /* Creates a root CA as ca.pem and ca-key.pem in `folder`. Returns ERR_EXISTS if
  * there is one. */
-MUST_CHECK enum err pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
+[[nodiscard]] enum err pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
     struct diag *diag);
 /* Issues or renews a certificate and key for `name` ("member/2", "agent/eu/n1",
  * "operator/ann") in `folder`. `hosts` are DNS names and IP addresses for
  * clients that check them. Returns ERR_EXISTS if `folder` holds another
  * identity, or ERR_INVAL if the CA has expired. */
-MUST_CHECK enum err pki_issue(const char *authority, const char *name, const char *const hosts[],
+[[nodiscard]] enum err pki_issue(const char *authority, const char *name, const char *const hosts[],
     size_t n_hosts, int64_t valid_ns, const char *folder, struct diag *diag);
 
 /* -- Agent enrollment ------------------------------------------------------ */
@@ -236,13 +235,13 @@ MUST_CHECK enum err pki_issue(const char *authority, const char *name, const cha
 /* Creates an intermediate CA for agents as issuer.pem and issuer-key.pem in a
  * member's `folder`. A NULL `region` covers all regions. Returns
  * ERR_UNSUPPORTED if the root forbids intermediates. */
-MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region, int64_t valid_ns,
+[[nodiscard]] enum err pki_issuer_new(const char *authority, const char *region, int64_t valid_ns,
     const char *folder, struct diag *diag);
 /* Returns true if the program's directory has an agent issuer. */
 bool pki_has_issuer(const struct pki *pki);
 /* Returns an error unless the program's issuer can sign certificates that the program itself would
  * accept. The check takes milliseconds, so a success is reused for `max_age_ns`. */
-MUST_CHECK enum err pki_check_issuer(struct pki *pki, int64_t max_age_ns, struct diag *diag);
+[[nodiscard]] enum err pki_check_issuer(struct pki *pki, int64_t max_age_ns, struct diag *diag);
 /* Computes the truncated SHA-256 fingerprint of the program's trust anchor. */
 void pki_authority_fingerprint(const struct pki *pki, unsigned char out[PKI_FINGERPRINT_SIZE]);
 /* Signs the CSR of an agent that the caller has authenticated, and appends the
@@ -250,11 +249,11 @@ void pki_authority_fingerprint(const struct pki *pki, unsigned char out[PKI_FING
  * cover the agent, or ERR_NOTFOUND without an issuer. `renewed` is the peer that
  * renews its certificate, or NULL. A renewal must keep the key and inherits the time
  * of issue, so that it cannot escape a revocation. */
-MUST_CHECK enum err pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
+[[nodiscard]] enum err pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
     struct str request, int64_t valid_ns, const struct pki_identity *renewed,
     struct buf *certificate, struct diag *diag);
 /* Computes the SHA-256 of a CSR's public key, or returns ERR_INVAL. */
-MUST_CHECK enum err pki_request_key(struct str request, char ret[SHA256_HEX_SIZE],
+[[nodiscard]] enum err pki_request_key(struct str request, char ret[SHA256_HEX_SIZE],
     struct diag *diag);
 
 /* A one-time join token: a secret and the pinned CA fingerprint. */
@@ -269,24 +268,24 @@ void pki_token_new(struct pki_token *token, char ret_proof[PKI_PROOF_HEX]);
 void pki_token_write(const struct pki_token *token, char out[PKI_TOKEN_HEX]);
 
 /* Parses a hexadecimal token, or returns ERR_INVAL. */
-MUST_CHECK enum err pki_token_read(struct str text, struct pki_token *ret, struct diag *diag);
+[[nodiscard]] enum err pki_token_read(struct str text, struct pki_token *ret, struct diag *diag);
 /* Signs an agent's CSR with the token's secret. */
 void pki_token_sign(const struct pki_token *token, const char *region, const char *agent,
     struct str request, char out[PKI_TOKEN_SIGNATURE_HEX]);
 /* Verifies a pki_token_sign() signature against the stored `proof`, or returns
  * ERR_DENIED. */
-MUST_CHECK enum err pki_proof_check(struct str proof, const char *region, const char *agent,
+[[nodiscard]] enum err pki_proof_check(struct str proof, const char *region, const char *agent,
     struct str request, struct str signature, struct diag *diag);
 
 /* Appends a PEM CSR for the key in `folder`, generating the key if needed. */
-MUST_CHECK enum err pki_request(const char *folder, struct buf *request, struct diag *diag);
+[[nodiscard]] enum err pki_request(const char *folder, struct buf *request, struct diag *diag);
 /* Appends a PEM CSR for the key that is in use. */
 void pki_renewal_request(const struct pki *pki, struct buf *request);
 /* Verifies an issued certificate and stores it in `folder` for pki_open(). With
  * a token, only the pinned CA is trusted. Without one, all `authorities` are,
  * so they must come from an authenticated member. Returns ERR_DENIED or
  * ERR_INVAL. */
-MUST_CHECK enum err pki_install_certificate(const char *folder, const char *region,
+[[nodiscard]] enum err pki_install_certificate(const char *folder, const char *region,
     const char *agent, const struct pki_token *token, struct str certificate,
     struct str authorities, struct diag *diag);
 /* Returns true if the certificate came from an agent issuer, which can renew it. */

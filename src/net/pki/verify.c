@@ -99,7 +99,7 @@ pki_file_period(const char *path, bool is_bundle)
 	struct buf text = { 0 };
 
 	if (file_read_regular(path, BUNDLE_BYTES_MAX, &text, NULL) == OK && text.len != 0)
-		IGNORE_RESULT(pki_read_certs(path, &text, &certs, NULL));
+		(void)pki_read_certs(path, &text, &certs, NULL);
 	for (int i = 0; i < sk_X509_num(certs); i++) {
 		const X509 *cert = sk_X509_value(certs, i);
 		int64_t until_ns = pki_time_ns(X509_get0_notAfter(cert));
@@ -140,7 +140,7 @@ pki_is_below(const char *uri, const char *issuer)
 }
 
 /* Checks that the leaf's identity is below the path of every CA in the chain. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_names(const STACK_OF(X509) *chain, struct diag *diag)
 {
 	char uri[PKI_URI_MAX], issuer[PKI_URI_MAX];

@@ -100,8 +100,8 @@ sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local, str
 		valid = str_to_u64(str_from(colon + 1, text.len - host.len - 1), &port);
 	}
 	valid = valid && port >= 1 && port <= UINT16_MAX && host.len <= HOST_MAX;
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(host)));
-	IGNORE_RESULT(snprintf(address, sizeof(address), "%s:%u", name, (unsigned)(uint16_t)port));
+	(void)snprintf(name, sizeof(name), STR_FMT, STR_ARG(host));
+	(void)snprintf(address, sizeof(address), "%s:%u", name, (unsigned)(uint16_t)port);
 	if (!valid || (name[0] != '[' && !net_is_host_name(name)))
 		goto invalid;
 	if (net_address_parse(address, &numeric, NULL) == OK && !net_address_is_unix(&numeric)) {
@@ -138,7 +138,7 @@ unlock_dial(struct dial *dial)
 	if (finished) {
 		/* Otherwise nng's reaper would wait for a close frame to be sent. */
 		sp_endpoint_close_pipe(client->endpoint, pipe_id, NULL);
-		IGNORE_RESULT(nng_dialer_close(dialer));
+		(void)nng_dialer_close(dialer);
 	}
 	sp_endpoint_post(client->endpoint, &client->dials_changed);
 }
@@ -213,7 +213,7 @@ schedule_redial(struct sp_client *client, int result)
 		    "this host has no address from which to reach it" :
 		    "cannot resolve the host name";
 	*status = (struct sp_client_status){ .reachable = result == 0 && !status->connected };
-	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
+	(void)snprintf(status->error, sizeof(status->error), "%s", error);
 	net_timer_start(client->redial_timer, backoff_jitter(wait_ms / 2, wait_ms), 0);
 	client->backoff_ms = MIN(BACKOFF_FACTOR * wait_ms, (unsigned)BACKOFF_MAX_MS);
 }
@@ -227,7 +227,7 @@ start_dial(void *data)
 	pthread_attr_t attributes;
 	int rv;
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s%s", client->address, client->path));
+	(void)snprintf(url, sizeof(url), "wss://%s%s", client->address, client->path);
 	dial->client = client;
 	dial->deadline_ns = clock_mono_ns() + DIAL_TIMEOUT_MS * NS_PER_MS;
 	rv = nng_dialer_create(&dial->dialer, client->socket, url);
@@ -243,10 +243,10 @@ start_dial(void *data)
 	if (rv == 0)
 		LIST_INSERT_HEAD(&client->dials, dial, link);
 	pthread_mutex_unlock(&client->mutex);
-	IGNORE_RESULT(pthread_attr_destroy(&attributes));
+	(void)pthread_attr_destroy(&attributes);
 	client->current = rv == 0 ? dial : NULL;
 	if (rv != 0) {
-		IGNORE_RESULT(nng_dialer_close(dial->dialer));
+		(void)nng_dialer_close(dial->dialer);
 		mem_free(dial);
 		schedule_redial(client, rv);
 	}
@@ -300,7 +300,7 @@ expire_dials(void *owner)
 		if (expired) {
 			struct reaper_pause *pause = reaper_pause();
 
-			IGNORE_RESULT(nng_dialer_close(dial->dialer));
+			(void)nng_dialer_close(dial->dialer);
 			reaper_resume(pause);
 		}
 	}
@@ -325,7 +325,7 @@ sp_client_dial(struct sp_client *client, const char *address)
 	if (client->pki != NULL)
 		sp_endpoint_set_credentials(client->endpoint, client->pki);
 	sp_endpoint_take_status(client->endpoint); /* Discard it. */
-	IGNORE_RESULT(snprintf(client->address, sizeof(client->address), "%s", address));
+	(void)snprintf(client->address, sizeof(client->address), "%s", address);
 	client->status = (struct sp_client_status){ 0 };
 	client->backoff_ms = BACKOFF_MIN_MS;
 	start_dial(client);
@@ -445,8 +445,8 @@ sp_client_request(struct sp_client *client, struct str bytes, sp_message_fn *on_
 static void
 set_path(struct sp_client *client, enum sp_route route, const char *feed)
 {
-	IGNORE_RESULT(snprintf(client->path, sizeof(client->path), "%s%s", sp_route_path(route),
-	    feed));
+	(void)snprintf(client->path, sizeof(client->path), "%s%s", sp_route_path(route),
+	    feed);
 }
 
 static struct sp_client *
@@ -508,7 +508,7 @@ close_dialers(struct sp_client *client)
 	if (pause == NULL)
 		return;
 	LIST_FOREACH (dial, &client->dials, link) {
-		IGNORE_RESULT(nng_dialer_close(dial->dialer));
+		(void)nng_dialer_close(dial->dialer);
 		if (!dial->joined)
 			MUST(pthread_join(dial->thread, NULL) == 0);
 		dial->joined = true;
@@ -530,11 +530,11 @@ teardown(void *owner)
 		ok = nng_aio_result(operation->aio) == 0;
 		if (operation->state == (ok ? OPERATION_RECEIVING : OPERATION_SENDING))
 			nng_msg_free(nng_aio_get_msg(operation->aio));
-		IGNORE_RESULT(nng_ctx_close(operation->context));
+		(void)nng_ctx_close(operation->context);
 		nng_aio_free(operation->aio);
 	}
 	close_dialers(client);
-	IGNORE_RESULT(nng_close(client->socket));
+	(void)nng_close(client->socket);
 	for (size_t i = 0; i < client->n_operations; i++)
 		sp_endpoint_retire(client->endpoint, &client->operations[i].request);
 	while ((dial = LIST_FIRST(&client->dials)) != NULL) {
@@ -544,7 +544,7 @@ teardown(void *owner)
 		mem_free(dial);
 	}
 	nng_tls_config_free(client->tls);
-	IGNORE_RESULT(pthread_mutex_destroy(&client->mutex));
+	(void)pthread_mutex_destroy(&client->mutex);
 	mem_free(client);
 }
 

@@ -24,7 +24,7 @@ typedef void sp_message_fn(void *arg, struct str bytes);
 
 /* Normalizes "HOST", "HOST:PORT" or "[IPV6]:PORT" to HOST:PORT, and sets `*ret_local`
  * for a loopback address. Host names are not resolved. Returns ERR_INVAL. */
-MUST_CHECK enum err sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
+[[nodiscard]] enum err sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
     struct diag *diag);
 
 /* Creates an unconnected subscriber to the feed of `region`. Borrows `pki`, which is
@@ -55,7 +55,7 @@ int64_t sp_client_partial_read_ns(const struct sp_client *client);
 
 /* Sends a request of at most SP_MESSAGE_MAX bytes once the client is connected.
  * Returns ERR_BUSY if SP_REQUESTS_MAX are pending. */
-MUST_CHECK enum err sp_client_request(struct sp_client *client, struct str bytes,
+[[nodiscard]] enum err sp_client_request(struct sp_client *client, struct str bytes,
     sp_message_fn *on_response, void *arg);
 
 /* The outcome of the latest connection attempt. */
@@ -71,4 +71,4 @@ const struct sp_client_status *sp_client_status(const struct sp_client *client);
 /* Returns ERR_UNSUPPORTED unless the loaded nng has the minor version that this program was built
  * with, and the expected private layout of messages. The workarounds for its defects depend on
  * both, and its soname does not change. Call it before opening a client or a server. */
-MUST_CHECK enum err sp_check_library(struct diag *diag);
+[[nodiscard]] enum err sp_check_library(struct diag *diag);

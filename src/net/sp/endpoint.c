@@ -154,7 +154,7 @@ record_error(struct sp_conn *conn, const char *error)
 
 	status->n_errors++;
 	memcpy(status->host, conn->host, sizeof(status->host));
-	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
+	(void)snprintf(status->error, sizeof(status->error), "%s", error);
 }
 
 /* Releases the connection's quotas, and records `error` unless it is NULL. */
@@ -234,7 +234,7 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	conn->expires_wall_ns = INT64_MAX;
 	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
 	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
-	IGNORE_RESULT(sp_stream_peer_host(stream, conn->host));
+	(void)sp_stream_peer_host(stream, conn->host);
 	conn->host_bucket = (unsigned)(hash_bytes(conn->host, strlen(conn->host)) % HOST_BUCKETS);
 	pthread_mutex_lock(&endpoint->mutex);
 	wait_for_descriptors(endpoint);
@@ -279,7 +279,7 @@ sp_conn_remove(struct sp_conn *conn)
 	endpoint->n_closing--;
 	pthread_cond_signal(&endpoint->removed);
 	if (conn->pipe_id != 0)
-		IGNORE_RESULT(map_delete(&endpoint->pipes, pipe_key(&conn->pipe_id)));
+		(void)map_delete(&endpoint->pipes, pipe_key(&conn->pipe_id));
 	pthread_mutex_unlock(&endpoint->mutex);
 	sent_messages_fini(&conn->sent);
 	mem_free(conn->denial);
@@ -386,7 +386,7 @@ sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe)
 
 	pthread_mutex_lock(&endpoint->mutex);
 	conn->pipe_id = pipe.id;
-	IGNORE_RESULT(map_put(&endpoint->pipes, pipe_key(&conn->pipe_id), conn));
+	(void)map_put(&endpoint->pipes, pipe_key(&conn->pipe_id), conn);
 	extend_idle_deadline(conn);
 	pthread_mutex_unlock(&endpoint->mutex);
 }
@@ -466,8 +466,8 @@ reserve_agent_slot(struct sp_conn *conn, struct diag *diag)
 	struct conn_limit *limit = &conn->endpoint->agent_limit;
 	char key[PKI_URI_MAX];
 
-	IGNORE_RESULT(snprintf(key, sizeof(key), "%d/%s/%s", (int)conn->upgrade.route,
-	    conn->identity.region, conn->identity.name));
+	(void)snprintf(key, sizeof(key), "%d/%s/%s", (int)conn->upgrade.route,
+	    conn->identity.region, conn->identity.name);
 	conn_limit_add(limit, &conn->agent_slot, str_from_c(key));
 	if (conn_limit_pick_victim(limit, &conn->agent_slot) == NULL)
 		return OK;
@@ -689,7 +689,7 @@ close_pipe(struct sp_conn *conn)
 	nng_pipe pipe = { conn->pipe_id };
 
 	pin_and_unlock(conn);
-	IGNORE_RESULT(nng_pipe_close(pipe));
+	(void)nng_pipe_close(pipe);
 	lock_and_unpin(conn);
 }
 
@@ -744,8 +744,8 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki, const struct sp_endpoint
 	TAILQ_INIT(&endpoint->paused);
 	STAILQ_INIT(&endpoint->events);
 	if (is_server(endpoint)) {
-		IGNORE_RESULT(snprintf(endpoint->address, sizeof(endpoint->address), "%s",
-		    config->address));
+		(void)snprintf(endpoint->address, sizeof(endpoint->address), "%s",
+		    config->address);
 		endpoint->config.address = endpoint->address;
 		endpoint->limit = (struct conn_limit){ .all_max = max,
 			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,
@@ -946,9 +946,9 @@ sp_endpoint_unref(struct sp_endpoint *endpoint)
 	conn_limit_fini(&endpoint->limit);
 	conn_limit_fini(&endpoint->agent_limit);
 	conn_limit_fini(&endpoint->region_limit);
-	IGNORE_RESULT(pthread_cond_destroy(&endpoint->unpinned));
-	IGNORE_RESULT(pthread_cond_destroy(&endpoint->removed));
-	IGNORE_RESULT(pthread_mutex_destroy(&endpoint->mutex));
+	(void)pthread_cond_destroy(&endpoint->unpinned);
+	(void)pthread_cond_destroy(&endpoint->removed);
+	(void)pthread_mutex_destroy(&endpoint->mutex);
 	mem_free(endpoint);
 }
 

@@ -189,7 +189,7 @@ void sp_conn_set_peer(struct sp_conn *conn, struct pki_peer *peer);
 
 /* Asks the loop to authorize `upgrade`. Returns ERR_BUSY and pauses the connection
  * until the result is known. */
-MUST_CHECK enum err sp_conn_authorize(struct sp_conn *conn, const struct ws_upgrade *upgrade,
+[[nodiscard]] enum err sp_conn_authorize(struct sp_conn *conn, const struct ws_upgrade *upgrade,
     struct diag *diag);
 
 /* Records that nng has made the connection a pipe. */
@@ -197,7 +197,7 @@ void sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe);
 
 /* Returns OK if the next message may be read, ERR_BUSY if the connection has been
  * paused, and ERR_CLOSED if it is not a pipe or is being closed. */
-MUST_CHECK enum err sp_conn_admit_message(struct sp_conn *conn);
+[[nodiscard]] enum err sp_conn_admit_message(struct sp_conn *conn);
 
 /* Records that `partial` bytes of a message are buffered, or that one is `complete`.
  * Returns false if the connection is being closed, for example to free memory. */

@@ -120,8 +120,8 @@ listen_on(struct sp_server *server, nng_socket socket, enum sp_route route, stru
 	char url[URL_MAX];
 	int rv;
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s:%d%s%s", server->host, server->port,
-	    sp_route_path(route), feed == NULL ? "" : feed->name));
+	(void)snprintf(url, sizeof(url), "wss://%s:%d%s%s", server->host, server->port,
+	    sp_route_path(route), feed == NULL ? "" : feed->name);
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event, feed) == 0);
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, on_pipe_event, feed) == 0);
 	rv = nng_listener_create(&listener, socket, url);
@@ -162,7 +162,7 @@ raise_backlog(const char *address)
 			continue;
 		net_address_format((struct sockaddr *)&bound, text);
 		if (strcmp(text, address) == 0)
-			IGNORE_RESULT(listen(fd, BACKLOG));
+			(void)listen(fd, BACKLOG);
 	}
 }
 
@@ -250,9 +250,9 @@ get_or_add_region(struct responder *responder, const char *name)
 	if (region != NULL)
 		return region;
 	region = mem_zalloc(sizeof(*region));
-	IGNORE_RESULT(snprintf(region->name, sizeof(region->name), "%s", name));
+	(void)snprintf(region->name, sizeof(region->name), "%s", name);
 	STAILQ_INIT(&region->waiting);
-	IGNORE_RESULT(map_put(&responder->regions, str_from_c(region->name), region));
+	(void)map_put(&responder->regions, str_from_c(region->name), region);
 	return region;
 }
 
@@ -411,7 +411,7 @@ responder_close(struct responder *responder)
 {
 	struct map_entry *entry;
 
-	IGNORE_RESULT(nng_close(responder->socket)); /* and its contexts */
+	(void)nng_close(responder->socket); /* and its contexts */
 	for (size_t i = 0; i < responder->all.n; i++) {
 		struct sp_request *request = responder->all.items[i];
 		nng_msg *msg;
@@ -445,7 +445,7 @@ sp_server_open_feed(struct sp_server *server, struct str name, struct diag *diag
 	feed = mem_zalloc(sizeof(*feed));
 	memcpy(feed->name, name.p, name.len);
 	/* A feed that fails stays in the map, because closing a socket can deadlock. */
-	IGNORE_RESULT(map_put(&server->feeds, str_from_c(feed->name), feed));
+	(void)map_put(&server->feeds, str_from_c(feed->name), feed);
 	rv = nng_pub0_open(&feed->socket);
 	if (rv == 0)
 		rv = nng_socket_set_int(feed->socket, NNG_OPT_SENDBUF, LIMIT_SUBSCRIBER_QUEUE);
@@ -638,13 +638,13 @@ teardown(void *owner)
 
 	/* Closing a socket waits for the reaper, so the listeners close first. */
 	for (size_t i = 0; pause != NULL && i < server->listeners.n; i++)
-		IGNORE_RESULT(nng_listener_close(server->listeners.items[i]));
+		(void)nng_listener_close(server->listeners.items[i]);
 	reaper_resume(pause);
 	vec_fini(&server->listeners);
 	for (size_t i = 0; (entry = map_next(&server->feeds, &i)) != NULL;) {
 		struct feed *feed = entry->data;
 
-		IGNORE_RESULT(nng_close(feed->socket));
+		(void)nng_close(feed->socket);
 		mem_free(feed);
 	}
 	map_fini(&server->feeds);

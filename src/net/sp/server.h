@@ -35,11 +35,11 @@ struct sp_server_config {
 };
 
 /* Validates the address as sp_server_open() does, without binding it. */
-MUST_CHECK enum err sp_server_check(const struct sp_server_config *config, struct diag *diag);
+[[nodiscard]] enum err sp_server_check(const struct sp_server_config *config, struct diag *diag);
 
 /* Starts listening. Returns ERR_INVAL for a malformed address, ERR_DENIED for remote
  * plaintext without `insecure`, and ERR_IO if binding fails. */
-MUST_CHECK enum err sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
+[[nodiscard]] enum err sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
     struct sp_server **ret, struct diag *diag);
 
 /* Closes the server and invalidates its unanswered requests. Accepts NULL. */
@@ -55,7 +55,7 @@ unsigned sp_server_port(const struct sp_server *server);
 /* Opens the feed `name`, if it is not open. A subscriber also opens its feed, but
  * only this function is exempt from LIMIT_FEEDS. Feeds stay open until the server
  * closes. Returns ERR_IO if nng fails. */
-MUST_CHECK enum err sp_server_open_feed(struct sp_server *server, struct str name,
+[[nodiscard]] enum err sp_server_open_feed(struct sp_server *server, struct str name,
     struct diag *diag);
 
 /* Returns the next feed that has subscribers, or NULL. Start with `*cursor` at 0. */
@@ -63,7 +63,7 @@ const char *sp_server_next_feed(const struct sp_server *server, size_t *cursor);
 
 /* Publishes at most SP_MESSAGE_MAX bytes to a feed's subscribers, without blocking.
  * Returns ERR_BUSY if it was dropped because LIMIT_PUBLISH_QUEUE was reached. */
-MUST_CHECK enum err sp_publish(struct sp_server *server, struct str name, struct str bytes);
+[[nodiscard]] enum err sp_publish(struct sp_server *server, struct str name, struct str bytes);
 
 /* Sends at most SP_MESSAGE_MAX bytes as the response, and ends the request. */
 void sp_respond(struct sp_request *request, struct str bytes);

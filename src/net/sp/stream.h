@@ -3,7 +3,6 @@
 
 #include <netinet/in.h>
 #include <nng/nng.h>
-#include <stdbool.h>
 
 /* Makes nng retry its pending read, which it does whenever another read is queued. */
 void sp_stream_retry_read(nng_stream *stream);

@@ -32,7 +32,7 @@ park(void *data)
 	until.tv_sec += PARK_S;
 	pthread_mutex_lock(&mutex);
 	if (suspended_until_ns <= clock_mono_ns())
-		IGNORE_RESULT(pthread_cond_clockwait(&suspended, &mutex, CLOCK_MONOTONIC, &until));
+		(void)pthread_cond_clockwait(&suspended, &mutex, CLOCK_MONOTONIC, &until);
 	left_ns = MAX(suspended_until_ns - clock_mono_ns(), 0);
 	pthread_mutex_unlock(&mutex);
 	nng_sleep_aio((nng_duration)(left_ns / NS_PER_MS + 1), *marker);

@@ -267,7 +267,7 @@ reject_upgrade(nng_tls_engine_conn *c, const struct diag *diag)
 	    status, strlen(diag->text) + 1, diag->text, diag->text);
 	len = c->http.len;
 	rv = plain_write(c, c->http.data, &len);
-	IGNORE_RESULT(fail(c, diag->text));
+	(void)fail(c, diag->text);
 	/* nng may not have started the write yet, and calls again when it ends. */
 	return rv == 0 ? NNG_EAGAIN : NNG_ECONNSHUT;
 }
@@ -529,7 +529,7 @@ conn_fini(nng_tls_engine_conn *c)
 static void
 conn_close(nng_tls_engine_conn *c)
 {
-	IGNORE_RESULT(fail(c, NULL));
+	(void)fail(c, NULL);
 }
 
 static bool

@@ -62,8 +62,8 @@ find_header(struct str headers, const char *name)
 struct str
 sp_feed_name(char out[SP_FEED_NAME_SIZE], struct str region, bool summary)
 {
-	IGNORE_RESULT(snprintf(out, SP_FEED_NAME_SIZE, STR_FMT "%s", STR_ARG(region),
-	    summary ? SP_SUMMARY_SUFFIX : ""));
+	(void)snprintf(out, SP_FEED_NAME_SIZE, STR_FMT "%s", STR_ARG(region),
+	    summary ? SP_SUMMARY_SUFFIX : "");
 	return str_from_c(out);
 }
 
@@ -220,7 +220,7 @@ ws_upgrade_accept(struct str request, struct buf *out)
 	unsigned char digest[SHA_DIGEST_LENGTH], accept[2 * SHA_DIGEST_LENGTH];
 	char text[WS_KEY_BYTES + sizeof(ACCEPT_GUID)];
 
-	IGNORE_RESULT(snprintf(text, sizeof(text), STR_FMT ACCEPT_GUID, STR_ARG(key)));
+	(void)snprintf(text, sizeof(text), STR_FMT ACCEPT_GUID, STR_ARG(key));
 	SHA1((const unsigned char *)text, strlen(text), digest);
 	EVP_EncodeBlock(accept, digest, sizeof(digest));
 	buf_printf(out,

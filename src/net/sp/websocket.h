@@ -4,7 +4,6 @@
  * TLS engine checks their input with these functions. They do no I/O. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"
@@ -48,7 +47,7 @@ struct ws_upgrade {
 /* Parses the bytes received so far by the server at `address` (HOST:PORT).
  * Returns ERR_BUSY if the request is incomplete, ERR_NOTFOUND for an unknown
  * path, and ERR_INVAL for anything else that is not an upgrade request. */
-MUST_CHECK enum err ws_upgrade_parse(struct str request, const char *address,
+[[nodiscard]] enum err ws_upgrade_parse(struct str request, const char *address,
     struct ws_upgrade *ret, struct diag *diag);
 
 /* Appends the canonical form of a request, which nng receives in place of the
@@ -82,5 +81,5 @@ size_t ws_scanner_wanted(const struct ws_scanner *scanner);
 /* Scans 1 to ws_scanner_wanted() bytes, and sets `*ret_complete` if they end a
  * message. `now_ns` is monotonic. Returns ERR_LIMIT or ERR_INVAL if the
  * connection must be closed, and ERR_CLOSED at the header of a close frame. */
-MUST_CHECK enum err ws_scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns,
+[[nodiscard]] enum err ws_scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns,
     bool *ret_complete, struct diag *diag);

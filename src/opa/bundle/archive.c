@@ -24,7 +24,7 @@ fail(struct archive *a, const char *path, struct diag *diag)
 }
 
 /* Reads the current entry into `content`, or discards it if that is NULL. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_content(struct archive *a, struct bundle_files *files, const char *path, struct buf *content,
     struct diag *diag)
 {
@@ -72,7 +72,7 @@ component_matches(struct str pattern, struct str name)
 
 /* Makes `*name` relative to the folder that matches `files->folder`, or sets it to NULL if the
  * entry is in no such folder. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 strip_folder(struct bundle_files *files, const char **name, struct diag *diag)
 {
 	const char *path = *name + (strncmp(*name, "./", 2) == 0 ? 2 : 0);
@@ -95,7 +95,7 @@ strip_folder(struct bundle_files *files, const char **name, struct diag *diag)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_entry(struct archive *a, struct archive_entry *entry, struct bundle_files *files,
     struct buf *content, struct diag *diag)
 {
@@ -126,7 +126,7 @@ read_entry(struct archive *a, struct archive_entry *entry, struct bundle_files *
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_entries(struct archive *a, struct bundle_files *files, struct diag *diag)
 {
 	struct buf content = { 0 };

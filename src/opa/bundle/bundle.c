@@ -17,7 +17,7 @@ is_test(const char *path)
 	return str_ends_with(str_from_c(path), STR("_test.rego"));
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_sources(const struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	struct rego_globs *globs = rego_globs_new();
@@ -53,7 +53,7 @@ add_sources(const struct bundle_files *files, struct bundle *bundle, struct diag
 
 /* Gives each module that does not parse the version v0 in the manifest, where controllers and
  * agents look it up. The other modules keep their version, so a bundle may mix both. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 declare_v0(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	struct arena *arena = files->arena;
@@ -88,7 +88,7 @@ declare_v0(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 }
 
 /* Records the paths of the data files and parses the signatures file. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 record_files(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	const char **data = arena_array(files->arena, files->list.n, sizeof(*data));
@@ -113,7 +113,7 @@ static const struct bundle_options default_options = { .unverified = true };
 
 /* Checks that manifest, patch and signature files are at the bundle root. A
  * signature that is not verified may be anywhere. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_root_files(const struct bundle_files *files, const struct bundle_options *options,
     struct diag *diag)
 {
@@ -134,7 +134,7 @@ check_root_files(const struct bundle_files *files, const struct bundle_options *
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 build(struct bundle_files *files, const struct bundle_options *options, struct bundle *ret,
     struct diag *diag)
 {
@@ -180,7 +180,7 @@ build(struct bundle_files *files, const struct bundle_options *options, struct b
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_archive(struct arena *arena, const char *where, struct str bytes,
     const struct bundle_options *options, struct bundle *ret, struct diag *diag)
 {
@@ -208,7 +208,7 @@ bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret, s
 }
 
 /* Reads a directory and leaves the verified contents in `files`. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_dir(struct arena *arena, const char *path, const struct bundle_options *options,
     struct bundle_files *files, struct bundle *ret, struct diag *diag)
 {
@@ -268,7 +268,7 @@ bundle_read_with(struct arena *arena, const char *path, const struct bundle_opti
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 pack_dir(struct arena *arena, const char *path, const struct bundle_options *options,
     struct buf *out, struct diag *diag)
 {
@@ -288,7 +288,7 @@ pack_dir(struct arena *arena, const char *path, const struct bundle_options *opt
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_all(struct bundle_files *files, const char *path, struct diag *diag)
 {
 	struct buf bytes = { 0 };
@@ -304,7 +304,7 @@ read_all(struct bundle_files *files, const char *path, struct diag *diag)
 }
 
 /* Packs an archive again, with the manifest that `options` give it. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 repack_archive(struct arena *arena, const char *path, const struct bundle_options *options,
     struct buf *out, struct diag *diag)
 {
@@ -361,7 +361,7 @@ by_walk(const void *a, const void *b)
 }
 
 /* Returns the name of the working directory's ancestor `n` levels up. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 parent_name(struct arena *arena, size_t n, const char *path, const char **ret, struct diag *diag)
 {
 	char cwd[BUNDLE_PATH_MAX * 2], *slash;
@@ -462,7 +462,7 @@ add_manifest(struct value manifest, struct buf *out)
 	buf_add_c(out, "}\n");
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_file(struct bundle_files *files, const char *path, struct buf *content, struct diag *diag)
 {
 	const char *checked;
@@ -516,7 +516,7 @@ bundle_unpack_files(struct arena *arena, struct str bytes, struct value *ret, st
 }
 
 /* Adds the files in the order in which the signature lists them. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_parts(const struct bundle_parts *parts, struct bundle_files *files, struct diag *diag)
 {
 	struct buf content = { 0 };

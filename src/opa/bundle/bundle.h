@@ -90,19 +90,19 @@ struct bundle_options {
  * ERR_LIMIT if it is too large. Returns ERR_REFUSED for path traversal, links,
  * devices, duplicate paths, conflicting data, data outside the roots, or a
  * delta bundle. */
-MUST_CHECK enum err bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
+[[nodiscard]] enum err bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag);
 /* Like bundle_read_dir(), for the bytes of a .tar.gz, which are not retained. */
-MUST_CHECK enum err bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
+[[nodiscard]] enum err bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
     struct diag *diag);
 /* Like bundle_read_archive(), with explicit options. */
-MUST_CHECK enum err bundle_read_archive_with(struct arena *arena, struct str bytes,
+[[nodiscard]] enum err bundle_read_archive_with(struct arena *arena, struct str bytes,
     const struct bundle_options *options, struct bundle *ret, struct diag *diag);
 /* Like bundle_read_dir(), for a directory or a .tar.gz file. */
-MUST_CHECK enum err bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
+[[nodiscard]] enum err bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag);
 /* Like bundle_read_path(), with explicit options. */
-MUST_CHECK enum err bundle_read_with(struct arena *arena, const char *path,
+[[nodiscard]] enum err bundle_read_with(struct arena *arena, const char *path,
     const struct bundle_options *options, struct bundle *ret, struct diag *diag);
 
 /* Lists the policy and data files under `path` that lie outside the bundle
@@ -114,7 +114,7 @@ size_t bundle_list_outside_root(struct arena *arena, const char *path,
 /* Applies a delta bundle's operations to the object `*data`. The result shares
  * memory with `*data` and `patch`. Returns ERR_NOTFOUND for a missing path, and
  * ERR_LIMIT if too much is copied. */
-MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch, struct value *data,
+[[nodiscard]] enum err bundle_patch(struct arena *arena, struct value patch, struct value *data,
     struct diag *diag);
 
 /* Appends the bundle at `path` as a .tar.gz. Each file is read once, so the
@@ -122,17 +122,17 @@ MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch, struct
  * only to verify its signature. A directory is packed reproducibly, without its
  * signature, which also covers files that are left out. With `v0`, an archive is
  * packed like a directory, and a signed one yields ERR_REFUSED. */
-MUST_CHECK enum err bundle_pack_path(const char *path, const struct bundle_options *options,
+[[nodiscard]] enum err bundle_pack_path(const char *path, const struct bundle_options *options,
     struct buf *out, struct diag *diag);
 
 /* Appends a reproducible .tar.gz of exactly these files, without parsing them.
  * Returns ERR_REFUSED for an unsafe path, or ERR_LIMIT; `out` is then unchanged. */
-MUST_CHECK enum err bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
+[[nodiscard]] enum err bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
     struct diag *diag);
 
 /* Reads the files of a .tar.gz into `arena`, without parsing them, as an object from paths to
  * contents. Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
-MUST_CHECK enum err bundle_unpack_files(struct arena *arena, struct str bytes, struct value *ret,
+[[nodiscard]] enum err bundle_unpack_files(struct arena *arena, struct str bytes, struct value *ret,
     struct diag *diag);
 
 /* The subdirectories assigned to bundles that are being merged. */
@@ -141,7 +141,7 @@ struct bundle_prefixes {
 };
 /* Assigns a bundle its prefix in the merged bundle: "a/b" for "./a/b",
  * "PARENT/b" for "../b". Returns ERR_REFUSED if the prefix is taken. */
-MUST_CHECK enum err bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes,
+[[nodiscard]] enum err bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes,
     const char *path, const char **ret, struct diag *diag);
 /* Returns the path of a file in the merged bundle, allocated in `arena`. */
 const char *bundle_path_in(struct arena *arena, const char *prefix, const char *file);
@@ -158,12 +158,12 @@ struct bundle_parts {
 };
 /* Appends a .tar.gz with the layout of `opa build`. The output is reproducible
  * unless the signature algorithm is randomized. On error, `out` is unchanged. */
-MUST_CHECK enum err bundle_write(const struct bundle_parts *parts, struct buf *out,
+[[nodiscard]] enum err bundle_write(const struct bundle_parts *parts, struct buf *out,
     struct diag *diag);
 /* Appends the .signatures.json for all files of the bundles at `paths`. File
  * names are relative to the bundle root. With several bundles, each gets its
  * prefix from bundle_assign_prefix(). */
-MUST_CHECK enum err bundle_sign_paths(const char *const *paths, size_t n,
+[[nodiscard]] enum err bundle_sign_paths(const char *const *paths, size_t n,
     const struct bundle_signer *signer, struct buf *out, struct diag *diag);
 
 /* Returns true if the bundle defines data.external itself. */
@@ -191,7 +191,7 @@ bool bundle_find_unowned_rule(const struct bundle *bundle, const struct rego_pol
 	X(DENY, circuit, "deny")
 /* Checks that the entry points named in the manifest exist in `policy`. Returns
  * ERR_REFUSED, suggesting the closest name. */
-MUST_CHECK enum err bundle_check_entries(const struct bundle *bundle,
+[[nodiscard]] enum err bundle_check_entries(const struct bundle *bundle,
     const struct rego_policy *policy, struct diag *diag);
 /* Returns a root that contains or lies below `path`, or NULL. */
 const char *bundle_overlaps(const struct bundle *bundle, const char *path);

@@ -53,7 +53,7 @@ nest(struct arena *arena, const char *path, struct value v)
 	return v;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 parse(struct arena *arena, const struct bundle_file *file, struct value *ret, struct diag *diag)
 {
 	/* Leave depth for the enclosing directories. */

@@ -12,7 +12,7 @@
 
 /* -- Parsing -- */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 refuse(struct diag *diag, uint32_t i, const char *reason)
 {
 	return err_at(diag, ERR_REFUSED, PATCH, 0, 0, "operation %u: %s", (unsigned)i + 1, reason);
@@ -34,7 +34,7 @@ operation_path(struct value operation)
 	return s;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check(struct arena *arena, const struct bundle *bundle, uint32_t i, struct diag *diag)
 {
 	struct value operation = bundle->patch.items[i];
@@ -120,7 +120,7 @@ struct patcher {
 	struct diag *diag;
 };
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 not_found(const struct patcher *p)
 {
 	return err_set(p->diag, ERR_NOTFOUND, "document does not exist");
@@ -138,7 +138,7 @@ next_token(struct patcher *p)
 	return str_unescape_pointer(p->arena, part);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 count(struct patcher *p, size_t bytes)
 {
 	p->copied += bytes;
@@ -148,9 +148,9 @@ count(struct patcher *p, size_t bytes)
 		BUNDLE_PATCH_COPY_MAX);
 }
 
-static MUST_CHECK enum err apply(struct patcher *p, struct value *v);
+[[nodiscard]] static enum err apply(struct patcher *p, struct value *v);
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 apply_object(struct patcher *p, struct str token, struct value *v)
 {
 	const struct value key = value_string(token), *found;
@@ -213,7 +213,7 @@ parse_index(const struct patcher *p, struct str token, uint32_t len, uint32_t *r
 	return true;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 apply_array(struct patcher *p, struct str token, struct value *v)
 {
 	struct value *items, child;

@@ -19,7 +19,7 @@ static const struct {
 
 /* Writes a document as canonical JSON: sorted keys, no white space, numbers as
  * written. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 canonical(struct arena *arena, const struct bundle_file *file, struct buf *out, struct diag *diag)
 {
 	struct diag inner = { 0 };

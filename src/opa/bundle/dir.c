@@ -11,10 +11,10 @@
 #include "opa/bundle/files.h"
 #include "rego/tool.h"
 
-static MUST_CHECK enum err walk(struct bundle_files *files, const char *dir, const char *prefix,
+[[nodiscard]] static enum err walk(struct bundle_files *files, const char *dir, const char *prefix,
     unsigned depth, struct diag *diag);
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_one(struct bundle_files *files, const char *full, const char *relative, struct diag *diag)
 {
 	struct buf content = { 0 };
@@ -120,7 +120,7 @@ typedef enum err entry_fn(void *arg, const char *dir, const char *prefix, const 
     unsigned depth, struct diag *diag);
 
 /* Calls `fn` for each entry that is not ignored, stopping at the first error. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 each_entry(const struct bundle_files *files, const char *path, const char *prefix, unsigned depth,
     entry_fn *fn, void *arg, struct diag *diag)
 {
@@ -166,7 +166,7 @@ is_source(const char *name)
 	return false;
 }
 
-static MUST_CHECK enum err find_manifests(struct manifests *found, const char *path,
+[[nodiscard]] static enum err find_manifests(struct manifests *found, const char *path,
     const char *prefix, unsigned depth, struct diag *diag);
 
 /* Examines only names, because files outside the bundle root must not be read. */
@@ -211,7 +211,7 @@ manifest_in(struct arena *arena, const char *path, const char *folder)
 }
 
 /* Finds the directory under `path` that contains the manifest. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 find_root(const struct bundle_files *files, const char *path, const char **ret, struct diag *diag)
 {
 	struct manifests found = { .files = files };

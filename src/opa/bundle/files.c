@@ -155,7 +155,7 @@ bundle_files_begin(struct bundle_files *files, const char *path, const char **re
 	copy = arena_strdup(files->arena, path);
 	if (map_has(&files->paths, str_from_c(copy)))
 		return err_at(diag, ERR_REFUSED, path, 0, 0, "duplicate path in the bundle");
-	IGNORE_RESULT(map_put(&files->paths, str_from_c(copy), copy));
+	(void)map_put(&files->paths, str_from_c(copy), copy);
 	*ret_path = copy;
 	return OK;
 }

@@ -41,11 +41,11 @@ void bundle_files_fini(struct bundle_files *files);
 /* Validates and registers a path. `*ret_path` is a copy in the arena without a
  * leading "./". Returns ERR_REFUSED for an unsafe or duplicate path, and
  * ERR_LIMIT for too many files. */
-MUST_CHECK enum err bundle_files_begin(struct bundle_files *files, const char *path,
+[[nodiscard]] enum err bundle_files_begin(struct bundle_files *files, const char *path,
     const char **ret_path, struct diag *diag);
 /* Accounts for `more` bytes of a file that already has `len`. Returns ERR_LIMIT
  * if the file or the bundle becomes too large. */
-MUST_CHECK enum err bundle_files_grow(struct bundle_files *files, const char *path, size_t len,
+[[nodiscard]] enum err bundle_files_grow(struct bundle_files *files, const char *path, size_t len,
     size_t more, struct diag *diag);
 /* Stores a copy of the content, unless the file is of no use to the bundle. */
 void bundle_files_add(struct bundle_files *files, const char *path, struct str content);
@@ -63,49 +63,49 @@ void bundle_files_prune(struct bundle_files *files);
 
 /* Adds the files of a .tar.gz, or of its one folder that matches `files->folder`.
  * Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
-MUST_CHECK enum err bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag);
+[[nodiscard]] enum err bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag);
 
 /* Appends the files as a reproducible .tar.gz, in list order. */
-MUST_CHECK enum err bundle_pack(const struct bundle_files *files, struct buf *out,
+[[nodiscard]] enum err bundle_pack(const struct bundle_files *files, struct buf *out,
     struct diag *diag);
 
 /* Adds the regular files under the bundle root: the one directory at or below
  * `path` that contains .manifest, or else `path`. Hidden files are skipped
  * unless `all` is set. A link that affects the bundle is refused, unless
  * `links` is set and it points to a file. */
-MUST_CHECK enum err bundle_walk(struct bundle_files *files, const char *path, struct diag *diag);
+[[nodiscard]] enum err bundle_walk(struct bundle_files *files, const char *path, struct diag *diag);
 
 /* Parses the manifest and sets the revision, roots and entry points of `ret`. */
-MUST_CHECK enum err bundle_manifest_read(const struct bundle_files *files, struct bundle *ret,
+[[nodiscard]] enum err bundle_manifest_read(const struct bundle_files *files, struct bundle *ret,
     struct diag *diag);
 /* Looks up a source's Rego version in the manifest, with v1 as the default.
  * `*ret_stated` is true if the manifest specifies it. `globs` caches the
  * patterns. */
-MUST_CHECK enum err bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs,
+[[nodiscard]] enum err bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs,
     const char *path, enum rego_version *ret, bool *ret_stated, struct diag *diag);
 
 /* Appends a file's digest in hexadecimal. JSON and YAML are hashed in canonical
  * form. `alg` is a name such as "SHA-256"; an unknown one yields ERR_REFUSED. */
-MUST_CHECK enum err bundle_digest(struct arena *arena, const struct bundle_file *file,
+[[nodiscard]] enum err bundle_digest(struct arena *arena, const struct bundle_file *file,
     struct str alg, struct buf *out, struct diag *diag);
 
 /* Verifies the signature and the digest of every file. If `verifier` is NULL, a
  * signed bundle is refused. */
-MUST_CHECK enum err bundle_verify(const struct bundle_files *files,
+[[nodiscard]] enum err bundle_verify(const struct bundle_files *files,
     const struct bundle_verifier *verifier, struct diag *diag);
 
 /* Appends a .signatures.json that lists the files in order, except itself. With
  * `plugin`, adds the "plugin" field, which `opa build` writes and `opa sign`
  * does not. */
-MUST_CHECK enum err bundle_signatures(const struct bundle_files *files, bool plugin,
+[[nodiscard]] enum err bundle_signatures(const struct bundle_files *files, bool plugin,
     const struct bundle_signer *signer, struct buf *out, struct diag *diag);
 
 /* Parses and validates patch.json into `bundle->patch`, which stays undefined
  * for a snapshot bundle. */
-MUST_CHECK enum err bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
+[[nodiscard]] enum err bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
     struct diag *diag);
 
 /* Merges the data files into `bundle->data`. Returns ERR_REFUSED for conflicts
  * and for data outside the roots. */
-MUST_CHECK enum err bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
+[[nodiscard]] enum err bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
     struct diag *diag);

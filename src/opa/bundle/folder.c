@@ -8,7 +8,7 @@
 #include "opa/bundle/files.h"
 #include "rego/tool.h"
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 repack(struct bundle_files *files, struct str archive, struct buf *out, struct diag *diag)
 {
 	enum err e = bundle_unpack(files, archive, diag);

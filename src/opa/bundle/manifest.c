@@ -121,7 +121,7 @@ trim_slashes(struct arena *arena, struct value v)
 	return arena_strndup(arena, s.p, s.len);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_roots(struct arena *arena, struct bundle *bundle, struct diag *diag)
 {
 	static const char *const all[] = { "" };
@@ -162,7 +162,7 @@ is_version(struct value v)
 	return value_to_int64(v, &i) && i >= 0 && i <= 2;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_versions(const struct bundle *bundle, struct diag *diag)
 {
 	const struct value *version = value_object_get_c(bundle->manifest, "rego_version");
@@ -190,7 +190,7 @@ bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs, const
 	int64_t number = REGO_V1;
 	bool found = false;
 
-	IGNORE_RESULT(snprintf(full, sizeof(full), "/%s", path));
+	(void)snprintf(full, sizeof(full), "/%s", path);
 	/* The first matching pattern in key order wins. */
 	for (uint32_t i = 0; files != NULL && i < files->len && !found; i++) {
 		struct diag inner = { 0 };
@@ -203,7 +203,7 @@ bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs, const
 	}
 	if (version != NULL)
 		/* Validated to be 0, 1 or 2. */
-		IGNORE_RESULT(value_to_int64(*version, &number));
+		(void)value_to_int64(*version, &number);
 	*ret = (enum rego_version)number;
 	*ret_stated = version != NULL;
 	return OK;
@@ -267,7 +267,7 @@ entry_at(struct bundle *bundle, size_t i)
 	return (const char **)(void *)((char *)bundle + entries[i].at);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_entries(struct arena *arena, struct bundle *bundle, struct diag *diag)
 {
 	struct value regent = value_path_c(bundle->manifest, regent_path);
@@ -378,7 +378,7 @@ has_decision_rule(const struct rego_policy *policy, size_t entry, const char *pa
 /* Checks an entry point that names a rule, which is valid if the rule yields an
  * object of decisions. If its package has decision rules, the author most
  * likely meant the package, since OPA is usually queried by rule. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_rule(const struct rego_policy *policy, size_t entry, const char *path, struct diag *diag)
 {
 	struct buf package = { 0 }, names = { 0 };
@@ -394,7 +394,7 @@ check_rule(const struct rego_policy *policy, size_t entry, const char *path, str
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_entry(const struct rego_policy *policy, size_t entry, const char *path, struct diag *diag)
 {
 	const char *nearest;
@@ -440,7 +440,7 @@ bundle_check_entries(const struct bundle *bundle, const struct rego_policy *poli
 
 /* -- Parsing -- */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 parse(const struct bundle_files *files, struct value *ret, struct diag *diag)
 {
 	enum err e = OK;

@@ -35,7 +35,7 @@ add_packages(struct opa_layers *layers, struct arena *arena, const struct rego_p
 
 		if (map_has(seen, name))
 			continue;
-		IGNORE_RESULT(map_put(seen, name, NULL));
+		(void)map_put(seen, name, NULL);
 		package.path = package_path(arena, rego_policy_rule_ast(policy, i)->module);
 		avec_push(arena, &layers->packages, package);
 	}

@@ -10,7 +10,7 @@ add_json(const char *text, struct buf *out)
 }
 
 /* Writes [{"name": ..., "hash": ..., "algorithm": ...}, ...]. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_files(const struct bundle_files *files, struct buf *out, struct diag *diag)
 {
 	struct arena *arena = arena_new();
@@ -36,7 +36,7 @@ add_files(const struct bundle_files *files, struct buf *out, struct diag *diag)
 }
 
 /* Writes the JWT payload with sorted keys, inserting "files" among the claims. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_payload(const struct bundle_files *files, const struct bundle_signer *signer, struct buf *out,
     struct diag *diag)
 {
@@ -83,7 +83,7 @@ add_header(const struct bundle_signer *signer, struct buf *out)
 	buf_add_c(out, ",\"typ\":\"JWT\"}");
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_token(const struct bundle_files *files, const struct bundle_signer *signer, struct buf *out,
     struct diag *diag)
 {

@@ -14,7 +14,7 @@
 
 #define SIGNATURES ".signatures.json"
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 find(const struct bundle_files *files, const struct bundle_file **ret, struct diag *diag)
 {
 	const struct bundle_file *found = NULL;
@@ -35,7 +35,7 @@ find(const struct bundle_files *files, const struct bundle_file **ret, struct di
 }
 
 /* Reads a string field, or "" if it is absent. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 get_string(struct value object, const char *key, struct str *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(object, key);
@@ -46,7 +46,7 @@ get_string(struct value object, const char *key, struct str *ret, struct diag *d
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_token(struct arena *arena, const struct bundle_file *file, struct str *ret, struct diag *diag)
 {
 	const struct value *list;
@@ -80,7 +80,7 @@ read_token(struct arena *arena, const struct bundle_file *file, struct str *ret,
 
 /* Splits a compact JWS. The signed input is the header and payload with the dot
  * between them. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 split(struct str token, struct str *ret_signed, struct str *ret_payload, struct str *ret_signature,
     struct diag *diag)
 {
@@ -97,7 +97,7 @@ split(struct str token, struct str *ret_signed, struct str *ret_payload, struct 
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_signature(const struct bundle_verifier *verifier, struct str input, struct str signature,
     struct diag *diag)
 {
@@ -116,7 +116,7 @@ check_signature(const struct bundle_verifier *verifier, struct str input, struct
 }
 
 /* Verifies the token's signature and scope, and returns its payload. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_payload(struct arena *arena, struct str token, const struct bundle_verifier *verifier,
     struct value *ret, struct diag *diag)
 {
@@ -150,7 +150,7 @@ read_payload(struct arena *arena, struct str token, const struct bundle_verifier
 }
 
 /* Indexes the payload's "files" by name. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_list(struct value payload, struct map *list, struct diag *diag)
 {
 	const struct value *files = value_object_get_c(payload, "files");
@@ -172,7 +172,7 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 		e = get_string(*file, "name", &name, diag);
 		if (e != OK)
 			return e;
-		IGNORE_RESULT(map_put(list, name, (void *)(uintptr_t)file));
+		(void)map_put(list, name, (void *)(uintptr_t)file);
 	}
 	return OK;
 }
@@ -186,7 +186,7 @@ is_excluded(const struct bundle_verifier *verifier, const char *name)
 	return false;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_file(struct arena *arena, const struct bundle_file *file, const struct map *list,
     struct diag *diag)
 {
@@ -215,7 +215,7 @@ check_file(struct arena *arena, const struct bundle_file *file, const struct map
 }
 
 /* Checks that the files and the signed list match exactly. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_files(const struct bundle_files *files, struct map *list,
     const struct bundle_verifier *verifier, struct diag *diag)
 {
@@ -232,7 +232,7 @@ check_files(const struct bundle_files *files, struct map *list,
 		if (!is_excluded(verifier, file->path))
 			e = check_file(arena, file, list, diag);
 		if (e == OK)
-			IGNORE_RESULT(map_delete(list, str_from_c(file->path)));
+			(void)map_delete(list, str_from_c(file->path));
 	}
 	left = map_next(list, &at);
 	if (e == OK && left != NULL)

@@ -69,11 +69,11 @@ file_sink_write(struct file_sink *sink, struct str events, struct decision_log_c
 		sink->torn = e != OK;
 	}
 	if (sink->path != NULL && fd >= 0)
-		IGNORE_RESULT(close(fd));
+		(void)close(fd);
 	if (e == OK) {
 		count->written += n;
 		return;
 	}
 	count->lost += n;
-	IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s", diag.text));
+	(void)snprintf(count->reason, sizeof(count->reason), "%s", diag.text);
 }

@@ -152,8 +152,8 @@ build_batch(struct http_sink *sink, struct decision_log_counts *count)
 			continue;
 		}
 		count->lost++;
-		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason),
-		    "an event of %zu compressed bytes exceeds the upload limit", text.len));
+		(void)snprintf(count->reason, sizeof(count->reason),
+		    "an event of %zu compressed bytes exceeds the upload limit", text.len);
 		spool_ack(sink->spool);
 	}
 	sink->more = spool_bytes(sink->spool) > bytes;
@@ -174,14 +174,14 @@ http_sink_work(struct http_sink *sink, struct str events, struct decision_log_co
 		spool_ack(sink->spool);
 	sink->ack_pending = false;
 	/* Continue even if the disk is full, since uploading frees space. */
-	IGNORE_RESULT(spool_add(sink->spool, events, &diag));
+	(void)spool_add(sink->spool, events, &diag);
 	if (sink->needs_batch && read_secrets(sink, &diag) == OK)
 		build_batch(sink, count);
 	lost = spool_lost(sink->spool) - lost;
 	count->lost += lost;
 	if (diag.code != OK)
-		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s", diag.text));
+		(void)snprintf(count->reason, sizeof(count->reason), "%s", diag.text);
 	else if (lost > 0)
-		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason),
-		    "the spool is full, or its files are damaged"));
+		(void)snprintf(count->reason, sizeof(count->reason),
+		    "the spool is full, or its files are damaged");
 }

@@ -50,12 +50,12 @@ struct http_sink {
 };
 
 /* Validates the configuration, and returns ERR_INVAL. `flags` are for http_service_check(). */
-MUST_CHECK enum err http_sink_check(const struct decision_log_config *config, unsigned flags,
+[[nodiscard]] enum err http_sink_check(const struct decision_log_config *config, unsigned flags,
     struct diag *diag);
 
 /* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
  * URL or a missing directory. Call http_sink_close() even on failure. */
-MUST_CHECK enum err http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
+[[nodiscard]] enum err http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
     struct diag *diag);
 
 /* Releases the sink. Spooled events stay on disk. */

@@ -29,7 +29,7 @@ decision_log_count_lost(struct decision_logger *logger, const char *fmt, ...)
 	MUST(pthread_mutex_lock(&logger->lock) == 0);
 	missed->lost++;
 	if (missed->reason[0] == '\0')
-		IGNORE_RESULT(vsnprintf(missed->reason, sizeof(missed->reason), fmt, ap));
+		(void)vsnprintf(missed->reason, sizeof(missed->reason), fmt, ap);
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	va_end(ap);
 }

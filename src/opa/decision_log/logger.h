@@ -50,10 +50,10 @@ struct decision_logger;
 struct decision_log_config decision_log_daemon_config(const struct decision_log_config *keys,
     const char *data_dir, struct metrics *metrics);
 /* Validates a collector's URL and credentials, without opening the spool. */
-MUST_CHECK enum err decision_log_check(const struct decision_log_config *config, struct diag *diag);
+[[nodiscard]] enum err decision_log_check(const struct decision_log_config *config, struct diag *diag);
 /* Creates a logger. `*ret` is NULL if logging is disabled. Returns ERR_INVAL
  * for an invalid URL, or an error from opening the spool. */
-MUST_CHECK enum err decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
+[[nodiscard]] enum err decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
     struct decision_logger **ret, struct diag *diag);
 /* Flushes queued events and stops. Spooled events are uploaded after the next
  * start, and events added later are discarded. Call it on the loop. Accepts

@@ -82,12 +82,12 @@ spool_count(struct str text)
 static void
 segment_path(const struct spool *spool, const struct segment *segment, char path[PATH_BYTES])
 {
-	IGNORE_RESULT(snprintf(path, PATH_BYTES, "%s/%012llu-%llu", spool->dir,
-	    (unsigned long long)segment->number, (unsigned long long)segment->offset));
+	(void)snprintf(path, PATH_BYTES, "%s/%012llu-%llu", spool->dir,
+	    (unsigned long long)segment->number, (unsigned long long)segment->offset);
 }
 
 /* Appends up to `max` bytes of the segment, starting at `offset`. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_at(const struct spool *spool, const struct segment *segment, uint64_t offset, size_t max,
     struct buf *ret)
 {
@@ -108,7 +108,7 @@ read_at(const struct spool *spool, const struct segment *segment, uint64_t offse
 		offset += (uint64_t)MAX(n, 0);
 		max -= (size_t)MAX(n, 0);
 	}
-	IGNORE_RESULT(close(fd));
+	(void)close(fd);
 	return n < 0 ? ERR_IO : OK;
 }
 
@@ -118,7 +118,7 @@ remove_oldest(struct spool *spool)
 	char path[PATH_BYTES];
 
 	segment_path(spool, &spool->segments.items[0], path);
-	IGNORE_RESULT(unlink(path));
+	(void)unlink(path);
 	spool->segments.n--;
 	memmove(spool->segments.items, spool->segments.items + 1,
 	    spool->segments.n * sizeof(*spool->segments.items));
@@ -133,7 +133,7 @@ evict_oldest(struct spool *spool)
 
 	for (uint64_t at = segment->offset; at < segment->size; at += READ_BYTES) {
 		buf_clear(&text);
-		IGNORE_RESULT(read_at(spool, segment, at, READ_BYTES, &text));
+		(void)read_at(spool, segment, at, READ_BYTES, &text);
 		spool->lost += spool_count(buf_str(&text));
 	}
 	buf_fini(&text);
@@ -171,7 +171,7 @@ find_segment(struct spool *spool, const char *name)
 	if (segment.offset == offset)
 		vec_push(&spool->segments, segment);
 	else
-		IGNORE_RESULT(unlink(path));
+		(void)unlink(path);
 }
 
 enum err
@@ -282,7 +282,7 @@ append(struct spool *spool, struct str lines, struct diag *diag)
 	spool->open_end = e != OK;
 	if (fstat(fd, &st) == 0)
 		segment->size = (uint64_t)st.st_size;
-	IGNORE_RESULT(close(fd));
+	(void)close(fd);
 	return e;
 }
 
@@ -351,7 +351,7 @@ collect_events(struct spool *spool, struct str text, size_t max, struct buf *ret
 }
 
 /* Peeks into one segment. A torn last line counts as consumed. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 peek_segment(struct spool *spool, const struct segment *segment, size_t max, struct buf *ret,
     size_t *n)
 {
@@ -414,5 +414,5 @@ spool_ack(struct spool *spool)
 	segment_path(spool, oldest, before);
 	oldest->offset = spool->peek_offset;
 	segment_path(spool, oldest, path);
-	IGNORE_RESULT(rename(before, path));
+	(void)rename(before, path);
 }

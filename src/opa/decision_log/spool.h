@@ -22,14 +22,14 @@ struct spool;
 
 /* Opens or creates a spool of at most `max` bytes in `dir`. Returns ERR_BUSY if
  * another process has locked it. */
-MUST_CHECK enum err spool_open(const char *dir, uint64_t max, struct spool **ret,
+[[nodiscard]] enum err spool_open(const char *dir, uint64_t max, struct spool **ret,
     struct diag *diag);
 
 /* Closes the spool, which may be NULL. Its files stay on disk. */
 void spool_close(struct spool *spool);
 
 /* Appends newline-terminated events. On error they are counted as lost. */
-MUST_CHECK enum err spool_add(struct spool *spool, struct str events, struct diag *diag);
+[[nodiscard]] enum err spool_add(struct spool *spool, struct str events, struct diag *diag);
 /* Appends the oldest events to `ret`, separated by commas, up to `max` bytes
  * but at least one. Returns their number, or 0 if there are none. */
 size_t spool_peek(struct spool *spool, size_t max, struct buf *ret);

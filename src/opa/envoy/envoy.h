@@ -65,17 +65,17 @@ struct opa_authz_result {
 
 /* Parses a policy's result for the plugin: a boolean, or an object with
  * `allowed`. Returns ERR_INVAL, naming the invalid field. */
-MUST_CHECK enum err opa_envoy_parse_result(struct arena *arena, struct value decision,
+[[nodiscard]] enum err opa_envoy_parse_result(struct arena *arena, struct value decision,
     struct opa_authz_result *ret, struct diag *diag);
 
 /* Builds a policy's input from a CheckRequest. The result borrows from `arena` and
  * `message`. Returns ERR_SYNTAX for a malformed or ambiguous request, and ERR_LIMIT for
  * one that is too large. */
-MUST_CHECK enum err opa_envoy_parse_request(struct arena *arena, struct str message,
+[[nodiscard]] enum err opa_envoy_parse_request(struct arena *arena, struct str message,
     struct value *ret, struct diag *diag);
 
 /* Works like opa_envoy_parse_request(), but omits parsed_body and truncated_body. */
-MUST_CHECK enum err opa_envoy_parse_head(struct arena *arena, struct str message, struct value *ret,
+[[nodiscard]] enum err opa_envoy_parse_head(struct arena *arena, struct str message, struct value *ret,
     struct diag *diag);
 
 /* Returns the denial for a request whose parsing or evaluation failed with `e`. Never
@@ -94,7 +94,7 @@ void opa_envoy_respond(struct grpc_call *call, const struct opa_authz_result *re
 
 /* Decodes the routing fields of a CheckRequest. `*ret` borrows from `message`. Returns
  * ERR_SYNTAX for malformed protobuf, or a repeated host or circuit. */
-MUST_CHECK enum err opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
+[[nodiscard]] enum err opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
     struct diag *diag);
 
 /* Appends the CheckResponse for `ruling` to `out`. */

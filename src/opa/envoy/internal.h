@@ -44,14 +44,14 @@ envoy_contains(struct str text, const char *part)
 }
 
 /* Decodes a CheckRequest. */
-MUST_CHECK enum err envoy_decode_request(struct arena *arena, struct str message,
+[[nodiscard]] enum err envoy_decode_request(struct arena *arena, struct str message,
     struct envoy_request *ret, struct diag *diag);
 
 /* Parses a query or a URL-encoded form: "a=1&a=2&b" is {"a": ["1", "2"], "b": [""]}. */
-MUST_CHECK enum err envoy_parse_form(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err envoy_parse_form(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag);
 
 /* Parses the body by its media type. `*ret` is null if the body is absent, truncated or
  * of an unknown type. */
-MUST_CHECK enum err envoy_parse_body(struct arena *arena, const struct envoy_request *request,
+[[nodiscard]] enum err envoy_parse_body(struct arena *arena, const struct envoy_request *request,
     struct value *ret, bool *ret_truncated, struct diag *diag);

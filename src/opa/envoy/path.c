@@ -29,7 +29,7 @@ strip_authority(struct str path)
 
 	if (!str_ends_with(opa_cut(&rest, '/'), STR(":")) || opa_cut(&rest, '/').len != 0)
 		return path;
-	IGNORE_RESULT(opa_cut(&rest, '/').len);
+	(void)opa_cut(&rest, '/');
 	return rest;
 }
 

@@ -20,13 +20,13 @@ parse_target(struct arena *arena, struct str target, struct value *ret_path,
 	if (path.ambiguity != NULL)
 		return err_set(diag, ERR_SYNTAX, "request target has %s", path.ambiguity);
 	if (str_starts_with(path.text, STR("/")))
-		IGNORE_RESULT(opa_cut(&path.text, '/').len);
+		(void)opa_cut(&path.text, '/');
 	for (bool more = true; more;) {
 		more = envoy_contains(path.text, "/");
 		avec_push(arena, &segments, value_string(opa_cut(&path.text, '/')));
 	}
 	*ret_path = value_array(segments.items, segments.n);
-	IGNORE_RESULT(opa_cut(&target, '?').len);
+	(void)opa_cut(&target, '?');
 	return envoy_parse_form(arena, target, ret_query, diag);
 }
 

@@ -57,13 +57,13 @@ path(struct exchange *x)
 	VEC(struct value) list = { 0 };
 
 	if (str_starts_with(rest, STR("/v1/policies/")))
-		IGNORE_RESULT(opa_url_decode(x->arena, rest, false, &rest));
+		(void)opa_url_decode(x->arena, rest, false, &rest);
 	while (rest.len > 0) {
 		ptrdiff_t slash = str_find(rest, STR("/"), 1);
 		size_t len = slash < 0 ? rest.len : (size_t)slash;
 		struct str part = str_from(rest.p + 1, len - 1);
 
-		IGNORE_RESULT(opa_url_decode(x->arena, part, false, &part));
+		(void)opa_url_decode(x->arena, part, false, &part);
 		avec_push(x->arena, &list, value_string(part));
 		rest = str_from(rest.p + len, rest.len - len);
 	}

@@ -3,7 +3,7 @@
 
 /* Reads a field that is an array of strings, or returns ERR_INVAL. Leaves
  * `*ret` unchanged if the field is absent. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 compile_texts(struct exchange *x, struct value object, const char *name, const char *const **ret,
     size_t *ret_n, struct diag *diag)
 {
@@ -29,7 +29,7 @@ compile_texts(struct exchange *x, struct value object, const char *name, const c
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_body(struct exchange *x, struct eval_call *call, struct tool_unknowns *unknowns,
     struct diag *diag)
 {

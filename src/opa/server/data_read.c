@@ -94,8 +94,8 @@ data_post(struct exchange *x)
 	stopwatch_start(&x->watch);
 	if (exchange_document(x, &body, &diag) == OK && value_defined(body) &&
 	    body.tag != VALUE_OBJECT && body.tag != VALUE_NULL)
-		IGNORE_RESULT(err_set(&diag, ERR_INVAL, "expected an object, got %s",
-		    value_type_name(body)));
+		(void)err_set(&diag, ERR_INVAL, "expected an object, got %s",
+		    value_type_name(body));
 	if (diag.code != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "body contains malformed input document: %s", diag.text);

@@ -302,9 +302,9 @@ read_json(struct exchange *x, struct arena *arena, struct value *ret)
 
 	stopwatch_start(&x->watch);
 	if (exchange_body(x, &body, &diag) == OK && body.len == 0)
-		IGNORE_RESULT(err_set(&diag, ERR_SYNTAX, "EOF"));
+		(void)err_set(&diag, ERR_SYNTAX, "EOF");
 	else if (diag.code == OK)
-		IGNORE_RESULT(value_from_json(arena, body, &limits, ret, &diag));
+		(void)value_from_json(arena, body, &limits, ret, &diag);
 	if (diag.code != OK)
 		reply_fail(x, 400, "invalid_parameter", NULL, "%s", diag.text);
 	stopwatch_lap(&x->watch, "rego_input_parse");

@@ -45,7 +45,7 @@ exchange_path_query(struct exchange *x, struct str path, struct str *ret, struct
 		path = str_from(path.p + len, path.len - len);
 		if (part.len == 0)
 			continue;
-		IGNORE_RESULT(opa_url_decode(x->arena, part, false, &part));
+		(void)opa_url_decode(x->arena, part, false, &part);
 		if (memchr(part.p, '"', part.len) != NULL) {
 			reply_fail(x, 500, "internal_error", NULL,
 			    "invalid_parameter: invalid path: invalid ref term '" STR_FMT "'",

@@ -85,7 +85,7 @@ opa_serve_health(const struct http_request *request, bool has_bundle,
 	struct str query = str_from_c(http_target(request));
 	const char *reason;
 
-	IGNORE_RESULT(opa_cut(&query, '?').len);
+	(void)opa_cut(&query, '?');
 	exchange_parse_params(&x, query);
 	reason = has_bundle ? NULL : missing_bundle_error(&x, "");
 	if (reason == NULL) {

@@ -77,19 +77,19 @@ void opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
     const struct snapshot_change *change);
 /* Compiles a copy of the sources, data and bundles in `parts`, and makes it the
  * current snapshot. The caller holds opa->writing. */
-MUST_CHECK enum err opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts,
+[[nodiscard]] enum err opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors);
 /* Returns the compiler options for policies over `data`. */
 struct rego_options opa_compile_options(struct value data);
 /* Returns the snapshot's policy, borrowed. With options->trace, returns a
  * variant that is compiled for tracing on first use. */
-MUST_CHECK enum err opa_snapshot_policy(struct opa_snapshot *snapshot,
+[[nodiscard]] enum err opa_snapshot_policy(struct opa_snapshot *snapshot,
     const struct rego_options *options, struct rego_policy **ret, struct rego_errors *errors);
 /* Returns a cached query, borrowed, or NULL. */
 struct rego_query *opa_snapshot_find_query(struct opa_snapshot *snapshot, struct str text);
 /* Prepares a query. On input `*cached` allows caching it; on output it is true
  * if the snapshot owns the query. Otherwise the caller frees it. */
-MUST_CHECK enum err opa_snapshot_prepare(struct opa_snapshot *snapshot, struct str text,
+[[nodiscard]] enum err opa_snapshot_prepare(struct opa_snapshot *snapshot, struct str text,
     const struct rego_options *options, bool *cached, struct rego_query **ret,
     struct rego_errors *errors);
 
@@ -142,9 +142,9 @@ struct path_segments {
  * too many segments. */
 bool opa_split_path(struct arena *arena, struct str path, struct path_segments *ret);
 /* Returns the body, decompressed if it is gzipped. */
-MUST_CHECK enum err exchange_body(struct exchange *x, struct str *ret, struct diag *diag);
+[[nodiscard]] enum err exchange_body(struct exchange *x, struct str *ret, struct diag *diag);
 /* Parses the body as JSON or YAML. An empty body is undefined. */
-MUST_CHECK enum err exchange_document(struct exchange *x, struct value *ret, struct diag *diag);
+[[nodiscard]] enum err exchange_document(struct exchange *x, struct value *ret, struct diag *diag);
 /* Returns a field of the body, or NULL. The match is case-insensitive, as Go
  * clients expect, unless an authorization policy has checked the body: it would
  * not have seen "Input" as "input". */
@@ -255,7 +255,7 @@ void event_log(struct exchange *x, const struct opa_decision *decision);
 struct value event_error(const struct exchange *x, const char *code, struct str message,
     const struct rego_errors *errors);
 /* Applies mask rules to an event. Returns ERR_INVAL for an invalid rule. */
-MUST_CHECK enum err mask_event(struct arena *arena, struct value rules, struct value *event,
+[[nodiscard]] enum err mask_event(struct arena *arena, struct value rules, struct value *event,
     struct diag *diag);
 
 /* -- Handlers -- */
@@ -268,7 +268,7 @@ exchange_fn query_get, query_post;
 exchange_fn compile_post;
 /* Parses a body with "query" and "input". `*ret_input` is undefined if there is
  * no input. */
-MUST_CHECK enum err query_read(struct exchange *x, struct value *ret_body, struct str *ret_query,
+[[nodiscard]] enum err query_read(struct exchange *x, struct value *ret_body, struct str *ret_query,
     struct value *ret_input, struct diag *diag);
 exchange_fn health_get, health_rule_get, opa_config_get, opa_status_get, opa_index_get;
 

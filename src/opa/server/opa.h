@@ -89,14 +89,14 @@ void opa_free(struct opa *opa);
 /* Replaces all policies and data, including earlier writes. If the sources do
  * not compile, keeps the old contents, fills `errors` and releases `parts`.
  * Thread-safe. */
-MUST_CHECK enum err opa_load(struct opa *opa, const struct opa_parts *parts,
+[[nodiscard]] enum err opa_load(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors);
 
 /* Replaces the policies and data under the old and new roots of the bundle
  * `name` with a copy of `bundle`, or applies a delta bundle. If roots overlap
  * or the result does not compile, changes nothing and fills `errors`, whose
  * arena also serves as scratch memory. Thread-safe. */
-MUST_CHECK enum err opa_activate(struct opa *opa, const char *name, const char *etag,
+[[nodiscard]] enum err opa_activate(struct opa *opa, const char *name, const char *etag,
     const struct bundle *bundle, struct rego_errors *errors);
 
 /* The state behind /health and /v1/status. */

@@ -23,7 +23,7 @@ requested_id(struct exchange *x)
 {
 	struct str name;
 
-	IGNORE_RESULT(opa_url_decode(x->arena, x->path, false, &name));
+	(void)opa_url_decode(x->arena, x->path, false, &name);
 	return name;
 }
 

@@ -9,8 +9,8 @@ record_rule(struct labels *labels, const struct ast_rule *rule)
 
 	if (map_get(&labels->seen, str_from((const char *)&rule, sizeof(rule))) != NULL)
 		return;
-	IGNORE_RESULT(map_put(&labels->seen,
-	    str_from(arena_memdup(labels->arena, &rule, sizeof(rule)), sizeof(rule)), labels));
+	(void)map_put(&labels->seen,
+	    str_from(arena_memdup(labels->arena, &rule, sizeof(rule)), sizeof(rule)), labels);
 	rule_labels = rego_query_labels(labels->query, rule, labels->arena);
 	if (!value_defined(rule_labels))
 		return;

@@ -277,8 +277,8 @@ cache_query(struct opa_snapshot *snapshot, struct str text, struct rego_query *q
 	MUST(pthread_mutex_lock(&snapshot->lock) == 0);
 	can_cache = snapshot->queries.n < OPA_QUERIES_MAX && !map_has(&snapshot->queries, text);
 	if (can_cache)
-		IGNORE_RESULT(map_put(&snapshot->queries,
-		    str_from(arena_strndup(snapshot->arena, text.p, text.len), text.len), query));
+		(void)map_put(&snapshot->queries,
+		    str_from(arena_strndup(snapshot->arena, text.p, text.len), text.len), query);
 	MUST(pthread_mutex_unlock(&snapshot->lock) == 0);
 	return can_cache;
 }

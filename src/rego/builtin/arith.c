@@ -132,9 +132,9 @@ all_integral(struct builtin_ctx *ctx, const struct value *args, unsigned n)
 
 	for (i = 0; i < n; i++) {
 		if (!value_is_integral(args[i])) {
-			IGNORE_RESULT(builtin_type_fail(ctx,
+			(void)builtin_type_fail(ctx,
 			    "operand %u must be integer number but got floating-point number",
-			    i + 1));
+			    i + 1);
 			return false;
 		}
 	}
@@ -276,8 +276,8 @@ bad_number(struct builtin_ctx *ctx, struct str s, const char *reason)
 	struct buf quoted = { 0 };
 
 	value_to_rego(value_string(s), &quoted);
-	IGNORE_RESULT(builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s", buf_cstr(&quoted),
-	    reason));
+	(void)builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s", buf_cstr(&quoted),
+	    reason);
 	buf_fini(&quoted);
 	return BUILTIN_ERROR;
 }

@@ -128,7 +128,7 @@ lower_case(struct builtin_ctx *ctx, struct value text)
 	struct value ret = text;
 
 	/* This fails only at the memory limit, which the evaluation detects itself. */
-	IGNORE_RESULT(builtin_lower(ctx, &text, &ret));
+	(void)builtin_lower(ctx, &text, &ret);
 	return ret;
 }
 

@@ -20,8 +20,8 @@ read_integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
 	struct str s;
 
 	if (!value_is_integral(v)) {
-		IGNORE_RESULT(builtin_type_fail(ctx,
-		    "operand %u must be integer number but got floating-point number", pos));
+		(void)builtin_type_fail(ctx,
+		    "operand %u must be integer number but got floating-point number", pos);
 		return false;
 	}
 	/* Adding zero rewrites 1e3 or 2.0 as plain digits. */
@@ -45,7 +45,7 @@ from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 		return builtin_memory_exceeded(ctx);
 	}
 	text = arena_alloc(ctx->arena, size);
-	IGNORE_RESULT(mpz_get_str(text, 10, z));
+	(void)mpz_get_str(text, 10, z);
 	mpz_clear(z);
 	e = value_number_parse(ctx->arena, str_from_c(text), ret, &ctx->diag);
 	return builtin_status_from_err(ctx, e);
@@ -119,8 +119,8 @@ shift_count(struct builtin_ctx *ctx, struct value v, mp_bitcnt_t *ret)
 		return false;
 	if (mpz_sgn(b) < 0) {
 		mpz_clear(b);
-		IGNORE_RESULT(builtin_type_fail(ctx,
-		    "operand 2 must be an unsigned integer number but got a negative integer"));
+		(void)builtin_type_fail(ctx,
+		    "operand 2 must be an unsigned integer number but got a negative integer");
 		return false;
 	}
 	mpz_fdiv_r_2exp(b, b, 64);
@@ -210,7 +210,7 @@ builtin_format_int(struct builtin_ctx *ctx, const struct value *args, struct val
 		return builtin_memory_exceeded(ctx);
 	}
 	text = arena_alloc(ctx->arena, size);
-	IGNORE_RESULT(mpz_get_str(text, (int)base, z));
+	(void)mpz_get_str(text, (int)base, z);
 	mpz_clear(z);
 	*ret = value_string_c(text);
 	return BUILTIN_OK;

@@ -41,7 +41,7 @@ operand_type_error(struct builtin_ctx *ctx, unsigned pos, const char *spec, size
 	}
 	if (n > 1)
 		buf_add_c(&want, "}");
-	IGNORE_RESULT(builtin_operand_fail(ctx, pos, buf_cstr(&want), got));
+	(void)builtin_operand_fail(ctx, pos, buf_cstr(&want), got);
 	buf_fini(&want);
 }
 

@@ -293,7 +293,7 @@ all_sets(struct builtin_ctx *ctx, struct value sets, size_t *ret_n)
 
 	for (i = 0; i < sets.len; i++) {
 		if (sets.items[i].tag != VALUE_SET) {
-			IGNORE_RESULT(builtin_operand_fail(ctx, 1, "set", sets.items[i]));
+			(void)builtin_operand_fail(ctx, 1, "set", sets.items[i]);
 			return false;
 		}
 		n += sets.items[i].len;

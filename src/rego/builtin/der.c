@@ -352,7 +352,7 @@ der_base64(struct builtin_ctx *ctx, struct der bytes)
 		     ret = value_string_c("");
 
 	/* This fails only at the memory limit, which the evaluation detects itself. */
-	IGNORE_RESULT(builtin_base64_encode(ctx, &raw, &ret));
+	(void)builtin_base64_encode(ctx, &raw, &ret);
 	return ret;
 }
 
@@ -364,6 +364,6 @@ der_string(struct builtin_ctx *ctx, struct der bytes)
 
 	sink_init(&sink, ctx);
 	sink_add(&sink, (const char *)bytes.p, bytes.len);
-	IGNORE_RESULT(sink_end(&sink, &ret));
+	(void)sink_end(&sink, &ret);
 	return ret;
 }

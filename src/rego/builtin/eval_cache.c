@@ -51,8 +51,8 @@ cache_add_pattern(struct builtin_ctx *ctx, struct str key, struct cached_object 
 	    cache->pattern_bytes + bytes > CACHE_BYTES_MAX)
 		patterns_clear(cache);
 	cache->pattern_bytes += bytes + key.len;
-	IGNORE_RESULT(map_put(&cache->patterns, str_from(mem_memdup0(key.p, key.len), key.len),
-	    memcpy(mem_alloc(sizeof(pattern)), &pattern, sizeof(pattern))));
+	(void)map_put(&cache->patterns, str_from(mem_memdup0(key.p, key.len), key.len),
+	    memcpy(mem_alloc(sizeof(pattern)), &pattern, sizeof(pattern)));
 }
 
 void

@@ -54,7 +54,7 @@ add_rune(struct translation *t, uint32_t rune)
 {
 	char text[16];
 
-	IGNORE_RESULT(snprintf(text, sizeof(text), "\\x{%x}", (unsigned)rune));
+	(void)snprintf(text, sizeof(text), "\\x{%x}", (unsigned)rune);
 	sink_c(&t->out, text);
 }
 
@@ -73,7 +73,7 @@ add_single(struct translation *t)
 	for (i = 0; i < t->delimiters.len; i++) {
 		struct str s = value_str(t->delimiters.items[i]);
 
-		IGNORE_RESULT(utf8_decode(s.p, s.len, &rune));
+		(void)utf8_decode(s.p, s.len, &rune);
 		add_rune(t, rune);
 	}
 	sink_byte(&t->out, ']');
@@ -211,7 +211,7 @@ translate(struct translation *t, struct value *ret)
 	sink_init(&t->out, ctx);
 	sink_c(&t->out, "\\A(?:");
 	while (t->error == NULL && !at_end(t) && !t->out.full)
-		IGNORE_RESULT(add_element(t));
+		(void)add_element(t);
 	if (t->error == NULL && t->depth > 0)
 		t->error = "unclosed `{`";
 	if (t->error != NULL) {

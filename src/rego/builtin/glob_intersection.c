@@ -129,9 +129,9 @@ read_range(struct glob *g, bool has_lo, uint32_t lo, uint32_t *ret)
 		return true;
 	to = str_from(a, utf8_encode(*ret, a));
 	from = str_from(b, utf8_encode(lo, b));
-	IGNORE_RESULT(snprintf(text, sizeof(text),
+	(void)snprintf(text, sizeof(text),
 	    "range is out of order: '" STR_FMT "' comes before '" STR_FMT "' in Unicode",
-	    STR_ARG(to), STR_ARG(from)));
+	    STR_ARG(to), STR_ARG(from));
 	return invalid(g, g->pos, text);
 }
 
@@ -178,8 +178,8 @@ read_element(struct glob *g, struct element *element)
 	if (!escaped && rune == ']')
 		return invalid(g, g->pos, "set-close ']' with no preceding '['");
 	if (!escaped && (rune == '+' || rune == '*')) {
-		IGNORE_RESULT(snprintf(text, sizeof(text),
-		    "flag '%c' must be preceded by a non-flag", (char)rune));
+		(void)snprintf(text, sizeof(text),
+		    "flag '%c' must be preceded by a non-flag", (char)rune);
 		return invalid(g, g->pos, text);
 	}
 	if (!escaped && rune == '.') {

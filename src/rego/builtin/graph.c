@@ -188,7 +188,7 @@ static void
 leave(struct path_search *s)
 {
 	s->on_path[vec_pop(&s->path)]--;
-	IGNORE_RESULT(vec_pop(&s->next));
+	(void)vec_pop(&s->next);
 }
 
 /* Adds the current path to the result. */

@@ -18,9 +18,9 @@ builtin_fail(struct builtin_ctx *ctx, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	IGNORE_RESULT(err_set(&ctx->diag, ERR_EVAL, "%s", text));
+	(void)err_set(&ctx->diag, ERR_EVAL, "%s", text);
 	return BUILTIN_ERROR;
 }
 
@@ -31,9 +31,9 @@ builtin_type_fail(struct builtin_ctx *ctx, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	IGNORE_RESULT(err_set(&ctx->diag, ERR_EVAL, "%s", text));
+	(void)err_set(&ctx->diag, ERR_EVAL, "%s", text);
 	return BUILTIN_TYPE_ERROR;
 }
 
@@ -71,8 +71,8 @@ builtin_element_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
 enum builtin_status
 builtin_memory_exceeded(struct builtin_ctx *ctx)
 {
-	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT,
-	    "the result exceeds the memory limit of the evaluation"));
+	(void)err_set(&ctx->diag, ERR_LIMIT,
+	    "the result exceeds the memory limit of the evaluation");
 	return BUILTIN_HALT;
 }
 
@@ -110,7 +110,7 @@ builtin_status_from_err(struct builtin_ctx *ctx, enum err e)
 	if (e == OK)
 		return BUILTIN_OK;
 	if (ctx->diag.text[0] == '\0')
-		IGNORE_RESULT(err_set(&ctx->diag, e, "%s", err_text(e)));
+		(void)err_set(&ctx->diag, e, "%s", err_text(e));
 	return e == ERR_LIMIT ? BUILTIN_HALT : BUILTIN_ERROR;
 }
 
@@ -137,10 +137,10 @@ builtin_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int64_t *ret)
 	if (value_plain_int(v, ret))
 		return true;
 	if (value_is_number(v))
-		IGNORE_RESULT(builtin_type_fail(ctx,
-		    "operand %u must be integer number but got floating-point number", pos));
+		(void)builtin_type_fail(ctx,
+		    "operand %u must be integer number but got floating-point number", pos);
 	else
-		IGNORE_RESULT(builtin_operand_fail(ctx, pos, "number", v));
+		(void)builtin_operand_fail(ctx, pos, "number", v);
 	return false;
 }
 
@@ -155,7 +155,7 @@ static bool
 charge_allocation(struct builtin_ctx *ctx, size_t n, size_t size)
 {
 	if (n > UINT32_MAX || !arena_room(ctx->arena, n * size)) {
-		IGNORE_RESULT(builtin_memory_exceeded(ctx));
+		(void)builtin_memory_exceeded(ctx);
 		return false;
 	}
 	return builtin_charge_steps(ctx, n);

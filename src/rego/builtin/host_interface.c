@@ -30,8 +30,8 @@ builtin_regent_pipeline(struct builtin_ctx *ctx, const struct value *args, struc
 	const struct rego_host *host = ctx->host;
 
 	if (host == NULL || host->pipeline == NULL) {
-		IGNORE_RESULT(err_set(&ctx->diag, ERR_UNSUPPORTED,
-		    "available only in tests, and calls cannot be nested"));
+		(void)err_set(&ctx->diag, ERR_UNSUPPORTED,
+		    "available only in tests, and calls cannot be nested");
 		return BUILTIN_HALT;
 	}
 	return host->pipeline(host->ctx, &call, ret, &ctx->diag) == OK ? BUILTIN_OK : BUILTIN_HALT;

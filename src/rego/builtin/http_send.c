@@ -130,7 +130,7 @@ call_memoized(struct builtin_ctx *ctx, net_call_fn *perform, const struct value 
 		enum err e = perform(ctx, &call, ret);
 
 		if (e == ERR_CANCELLED || e == ERR_LIMIT) {
-			IGNORE_RESULT(ctx->spend(ctx, 0)); /* records a cancellation */
+			(void)ctx->spend(ctx, 0); /* records a cancellation */
 			return BUILTIN_HALT;
 		}
 		next = arena_alloc(memo->arena, sizeof(*next));
@@ -143,7 +143,7 @@ call_memoized(struct builtin_ctx *ctx, net_call_fn *perform, const struct value 
 		entry = memo->last = next;
 	}
 	if (entry->e != OK) {
-		IGNORE_RESULT(err_set(&ctx->diag, entry->e, "%s", entry->text));
+		(void)err_set(&ctx->diag, entry->e, "%s", entry->text);
 		return BUILTIN_ERROR;
 	}
 	*ret = entry->result;
@@ -156,8 +156,8 @@ require_network(struct builtin_ctx *ctx)
 {
 	if (ctx->host != NULL && ctx->host->net != NULL)
 		return true;
-	IGNORE_RESULT(err_set(&ctx->diag, ERR_UNSUPPORTED,
-	    "network access is not available in this evaluation"));
+	(void)err_set(&ctx->diag, ERR_UNSUPPORTED,
+	    "network access is not available in this evaluation");
 	return false;
 }
 

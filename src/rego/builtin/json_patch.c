@@ -106,9 +106,9 @@ segment_index(struct value key, size_t len)
 	int64_t index = (int64_t)len;
 
 	if (key.tag != VALUE_STRING)
-		IGNORE_RESULT(value_plain_int(key, &index));
+		(void)value_plain_int(key, &index);
 	else if (!str_eq(value_str(key), STR("-")))
-		IGNORE_RESULT(index_number(value_str(key), &index));
+		(void)index_number(value_str(key), &index);
 	return index;
 }
 
@@ -138,7 +138,7 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 	value_to_rego(v, &text);
 	if (scalar)
 		buf_printf(&text, " (type: %s)", scalar_type(v));
-	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	(void)builtin_fail(ctx, "%s", buf_cstr(&text));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -152,8 +152,8 @@ no_such_child(struct builtin_ctx *ctx, struct value key)
 	if (!builtin_charge_value(ctx, key))
 		return builtin_memory_exceeded(ctx);
 	value_to_rego(key, &text);
-	IGNORE_RESULT(builtin_fail(ctx, "cannot delete child key %s that does not exist",
-	    buf_cstr(&text)));
+	(void)builtin_fail(ctx, "cannot delete child key %s that does not exist",
+	    buf_cstr(&text));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -165,8 +165,8 @@ not_a_collection(struct builtin_ctx *ctx, struct value v)
 	struct buf text = { 0 };
 
 	value_to_rego(v, &text);
-	IGNORE_RESULT(builtin_fail(ctx, "expected composite type, found value: %s (type: %s)",
-	    buf_cstr(&text), scalar_type(v)));
+	(void)builtin_fail(ctx, "expected composite type, found value: %s (type: %s)",
+	    buf_cstr(&text), scalar_type(v));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -312,7 +312,7 @@ no_such_member(struct builtin_ctx *ctx, struct value key, struct value new)
 	value_to_rego(key, &text);
 	buf_add_c(&text, " does not equal value to be inserted ");
 	value_to_rego(new, &text);
-	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	(void)builtin_fail(ctx, "%s", buf_cstr(&text));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -367,7 +367,7 @@ attribute(struct builtin_ctx *ctx, struct value op, const char *name, struct val
 	const struct value *v = value_object_get_c(op, name);
 
 	if (v == NULL) {
-		IGNORE_RESULT(builtin_fail(ctx, "missing required attribute '%s'", name));
+		(void)builtin_fail(ctx, "missing required attribute '%s'", name);
 		return false;
 	}
 	*ret = *v;
@@ -403,7 +403,7 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path, struct value 
 	value_to_rego(want, &text);
 	buf_add_c(&text, "\n\nFound: ");
 	value_to_rego(got, &text);
-	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	(void)builtin_fail(ctx, "%s", buf_cstr(&text));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }

@@ -34,14 +34,14 @@ invalid_character(struct scan *scan, const char *context)
 		snprintf(text, sizeof(text), "\\u00ad");
 	else if (c >= 0xa0) /* printed as a Latin-1 character */
 		text[utf8_encode(c, text)] = '\0';
-	IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "invalid character '%s' %s", text, context));
+	(void)err_set(scan->diag, ERR_SYNTAX, "invalid character '%s' %s", text, context);
 	return false;
 }
 
 static bool
 unexpected_eof(struct scan *scan)
 {
-	IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "unexpected EOF"));
+	(void)err_set(scan->diag, ERR_SYNTAX, "unexpected EOF");
 	return false;
 }
 
@@ -223,7 +223,7 @@ scan_open(struct scan *scan, bool *ret_empty)
 	bool object = peek(scan) == '{';
 
 	if (scan->open.len == JSON_ERROR_DEPTH_MAX) {
-		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "exceeded max depth"));
+		(void)err_set(scan->diag, ERR_SYNTAX, "exceeded max depth");
 		return false;
 	}
 	buf_add_byte(&scan->open, peek(scan));
@@ -274,13 +274,13 @@ scan_rest(struct scan *scan)
 		return;
 	rest = str_from(scan->s.p + from, scan->i - from);
 	if (rest.p[0] == 't' || rest.p[0] == 'f')
-		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX,
+		(void)err_set(scan->diag, ERR_SYNTAX,
 		    "error: invalid character '%%!s(bool=" STR_FMT ")' after top-level value",
-		    STR_ARG(rest)));
+		    STR_ARG(rest));
 	else
-		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX,
+		(void)err_set(scan->diag, ERR_SYNTAX,
 		    "error: invalid character '" STR_FMT "' after top-level value",
-		    (int)(rest.len - 2 * (rest.p[0] == '"')), rest.p + (rest.p[0] == '"')));
+		    (int)(rest.len - 2 * (rest.p[0] == '"')), rest.p + (rest.p[0] == '"'));
 }
 
 void
@@ -290,7 +290,7 @@ builtin_json_error(struct str text, struct diag *diag)
 
 	skip_space(&scan);
 	if (at_end(&scan))
-		IGNORE_RESULT(err_set(diag, ERR_SYNTAX, "EOF"));
+		(void)err_set(diag, ERR_SYNTAX, "EOF");
 	else if (scan_value(&scan))
 		scan_rest(&scan);
 	buf_fini(&scan.open);

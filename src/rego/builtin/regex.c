@@ -283,7 +283,7 @@ builtin_regex_split(struct builtin_ctx *ctx, const struct value *args, struct va
 	}
 	while ((status = finder_next(&f, &found)) == BUILTIN_OK && found) {
 		end = f.offsets[0];
-		IGNORE_RESULT(builtin_slice(text, begin, end - begin, &part));
+		(void)builtin_slice(text, begin, end - begin, &part);
 		if (f.offsets[1] != 0)
 			status = list_add(&list, part);
 		if (status != BUILTIN_OK)
@@ -291,7 +291,7 @@ builtin_regex_split(struct builtin_ctx *ctx, const struct value *args, struct va
 		begin = f.offsets[1];
 	}
 	if (status == BUILTIN_OK && end != text.len) {
-		IGNORE_RESULT(builtin_slice(text, begin, text.len - begin, &part));
+		(void)builtin_slice(text, begin, text.len - begin, &part);
 		status = list_add(&list, part);
 	}
 	*ret = list_end(&list);
@@ -451,8 +451,8 @@ unbalanced(struct builtin_ctx *ctx, struct str template)
 
 	sink_init(&quoted, ctx);
 	sink_quote(&quoted, template);
-	IGNORE_RESULT(builtin_fail(ctx, "unbalanced braces in " STR_FMT,
-	    STR_ARG(buf_str(&quoted.buf))));
+	(void)builtin_fail(ctx, "unbalanced braces in " STR_FMT,
+	    STR_ARG(buf_str(&quoted.buf)));
 	sink_drop(&quoted);
 	return BUILTIN_ERROR;
 }

@@ -180,7 +180,7 @@ read_precision(struct printer *p, struct format *f)
 	read_index(p);
 	if (!has_more(p) || peek(p) != '*') {
 		f->prec = 0;
-		IGNORE_RESULT(read_number(p, p->format.len, &f->prec));
+		(void)read_number(p, p->format.len, &f->prec);
 		f->has_prec = true;
 		return;
 	}

@@ -238,10 +238,10 @@ rebase(struct str decimal, uint32_t verb, struct buf *out)
 		return;
 	}
 	text = mem_memdup0(decimal.p, decimal.len);
-	IGNORE_RESULT(mpz_init_set_str(z, text, 10));
+	(void)mpz_init_set_str(z, text, 10);
 	mem_free(text);
 	text = mem_alloc(mpz_sizeinbase(z, (int)verb_base(verb)) + 2);
-	IGNORE_RESULT(mpz_get_str(text, verb == 'X' ? -16 : (int)verb_base(verb), z));
+	(void)mpz_get_str(text, verb == 'X' ? -16 : (int)verb_base(verb), z);
 	buf_add_c(out, text);
 	mem_free(text);
 	mpz_clear(z);

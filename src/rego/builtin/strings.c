@@ -160,7 +160,7 @@ split(struct builtin_ctx *ctx, struct value text, struct value sep, struct value
 			end = from + rune_len(s, from);
 		else
 			end = i == n - 1 ? s.len : (size_t)str_find(s, d, from);
-		IGNORE_RESULT(builtin_slice(text, from, end - from, &items[i]));
+		(void)builtin_slice(text, from, end - from, &items[i]);
 		from = end + d.len;
 	}
 	*ret = value_array(items, n);

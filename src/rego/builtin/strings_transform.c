@@ -55,7 +55,7 @@ in_cutset(const char *p, size_t len, const struct str *set)
 
 	if (set != NULL)
 		return str_find(*set, str_from(p, len), 0) >= 0;
-	IGNORE_RESULT(utf8_decode(p, len, &rune));
+	(void)utf8_decode(p, len, &rune);
 	return uc_is_property_white_space(rune);
 }
 

@@ -35,8 +35,8 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 			return builtin_fail(ctx, "more than %d time zones", CACHE_ZONES_MAX);
 		if (tz_load(name, &tz, &ctx->diag) != OK)
 			return BUILTIN_ERROR;
-		IGNORE_RESULT(map_put(&cache->zones,
-		    str_from(mem_memdup0(name.p, name.len), name.len), tz));
+		(void)map_put(&cache->zones,
+		    str_from(mem_memdup0(name.p, name.len), name.len), tz);
 	}
 	*ret = tz;
 	return BUILTIN_OK;
@@ -417,7 +417,7 @@ bad_duration(struct builtin_ctx *ctx, struct str s, const char *error, struct st
 		buf_add_c(&text, " in duration ");
 	}
 	value_to_rego(value_string(s), &text);
-	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&text)));
+	(void)builtin_fail(ctx, "%s", buf_cstr(&text));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }

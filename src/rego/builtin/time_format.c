@@ -682,7 +682,7 @@ cannot_parse(struct builtin_ctx *ctx, struct str text, struct str layout, struct
 	quote(&out, rest);
 	buf_add_c(&out, " as ");
 	quote(&out, element);
-	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&out)));
+	(void)builtin_fail(ctx, "%s", buf_cstr(&out));
 	buf_fini(&out);
 	return BUILTIN_ERROR;
 }
@@ -698,7 +698,7 @@ bad_text(struct builtin_ctx *ctx, struct str text, const char *reason, const str
 	buf_printf(&out, ": %s", reason);
 	if (extra != NULL)
 		quote(&out, *extra);
-	IGNORE_RESULT(builtin_fail(ctx, "%s", buf_cstr(&out)));
+	(void)builtin_fail(ctx, "%s", buf_cstr(&out));
 	buf_fini(&out);
 	return BUILTIN_ERROR;
 }
@@ -770,7 +770,7 @@ parse(struct builtin_ctx *ctx, struct str layout, struct str text, struct value 
 			return cannot_parse(ctx, text, layout, before, chunk.text);
 		if (r.range != NULL) {
 			buf_printf(&range, "%s out of range", r.range);
-			IGNORE_RESULT(bad_text(ctx, text, buf_cstr(&range), NULL));
+			(void)bad_text(ctx, text, buf_cstr(&range), NULL);
 			buf_fini(&range);
 			return BUILTIN_ERROR;
 		}

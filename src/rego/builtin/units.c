@@ -89,7 +89,7 @@ set_decimal(mpq_t out, const char *digits, long exponent)
 	mpz_init(power);
 	mpz_ui_pow_ui(power, 10, (unsigned long)labs(exponent));
 	mpz_set_ui(mpq_denref(out), 1);
-	IGNORE_RESULT(mpz_set_str(mpq_numref(out), digits, 10));
+	(void)mpz_set_str(mpq_numref(out), digits, 10);
 	if (exponent >= 0)
 		mpz_mul(mpq_numref(out), mpq_numref(out), power);
 	else
@@ -168,7 +168,7 @@ integer_result(struct builtin_ctx *ctx, const mpz_t z, struct value *ret)
 	if (!arena_room(ctx->arena, size))
 		return builtin_memory_exceeded(ctx);
 	text = arena_alloc(ctx->arena, size);
-	IGNORE_RESULT(mpz_get_str(text, 10, z));
+	(void)mpz_get_str(text, 10, z);
 	return builtin_status_from_err(ctx,
 	    value_number_parse(ctx->arena, str_from_c(text), ret, &ctx->diag));
 }
@@ -192,7 +192,7 @@ fraction_result(struct builtin_ctx *ctx, const mpq_t q, struct value *ret)
 	mpz_mul_ui(twice, mpq_denref(q), 2);
 	mpz_tdiv_q(n, n, twice);
 	digits = mem_alloc(mpz_sizeinbase(n, 10) + 2);
-	IGNORE_RESULT(mpz_get_str(digits, 10, n));
+	(void)mpz_get_str(digits, 10, n);
 	len = strlen(digits);
 	if (mpq_sgn(q) < 0)
 		buf_add_byte(&text, '-');
@@ -225,12 +225,12 @@ read_quantity(struct builtin_ctx *ctx, const char *name, const char *quantity_na
 		if (v.text[i] != '"')
 			text[n++] = v.text[i];
 	if (memchr(text, ' ', n) != NULL)
-		IGNORE_RESULT(builtin_fail(ctx, "%s: spaces not allowed in resource strings",
-		    name));
+		(void)builtin_fail(ctx, "%s: spaces not allowed in resource strings",
+		    name);
 	else if (!split_unit(ctx, str_from(text, n), num, unit))
-		IGNORE_RESULT(builtin_fail(ctx, "%s: exponent too large", name));
+		(void)builtin_fail(ctx, "%s: exponent too large", name);
 	else if (num->len == 0)
-		IGNORE_RESULT(builtin_fail(ctx, "%s: no %s provided", name, quantity_name));
+		(void)builtin_fail(ctx, "%s: no %s provided", name, quantity_name);
 	else
 		return true;
 	return false;

@@ -41,7 +41,7 @@ fail(struct uri *u, const char *message, const struct str *quoted, const char *r
 	if (quoted != NULL)
 		sink_quote(&text, *quoted);
 	sink_c(&text, rest);
-	IGNORE_RESULT(builtin_fail(u->ctx, STR_FMT, STR_ARG(buf_str(&text.buf))));
+	(void)builtin_fail(u->ctx, STR_FMT, STR_ARG(buf_str(&text.buf)));
 	sink_drop(&text);
 	return false;
 }

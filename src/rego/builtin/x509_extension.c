@@ -197,7 +197,7 @@ add_uri(struct builtin_ctx *ctx, struct str text, struct list *uris, struct list
 	if (!domain_is_valid(value_str(host), false))
 		return builtin_fail(ctx, "x509: cannot parse URI \"" STR_FMT "\": invalid domain",
 		    STR_ARG(text));
-	IGNORE_RESULT(!uri_text(ctx, text, &out));
+	(void)uri_text(ctx, text, &out);
 	whole = der_string(ctx, (struct der){ (const unsigned char *)buf_str(&out).p, out.len });
 	buf_fini(&out);
 	list_add(ctx, uris, uri);

@@ -126,7 +126,7 @@ read_curve(struct builtin_ctx *ctx, EVP_PKEY *key, struct private_key *ret)
 	char group[64] = "";
 
 	if (EVP_PKEY_get_base_id(key) == EVP_PKEY_EC)
-		IGNORE_RESULT(EVP_PKEY_get_group_name(key, group, sizeof(group), NULL));
+		(void)EVP_PKEY_get_group_name(key, group, sizeof(group), NULL);
 	while (i < ARRAY_LEN(curves) &&
 	    (curves[i].type != EVP_PKEY_get_base_id(key) ||
 		(curves[i].group != NULL && strcmp(curves[i].group, group) != 0)))

@@ -106,19 +106,19 @@ static void
 format_escape(char text[16], uint32_t rune)
 {
 	if (rune <= 0xff)
-		IGNORE_RESULT(snprintf(text, 16, "\\x%02X", (unsigned)rune));
+		(void)snprintf(text, 16, "\\x%02X", (unsigned)rune);
 	else if (rune <= 0xffff)
-		IGNORE_RESULT(snprintf(text, 16, "\\u%04X", (unsigned)rune));
+		(void)snprintf(text, 16, "\\u%04X", (unsigned)rune);
 	else
-		IGNORE_RESULT(snprintf(text, 16, "\\U%08X", (unsigned)rune));
+		(void)snprintf(text, 16, "\\U%08X", (unsigned)rune);
 	if (rune == 0)
-		IGNORE_RESULT(snprintf(text, 16, "\\0"));
+		(void)snprintf(text, 16, "\\0");
 	if (rune == 0x85)
-		IGNORE_RESULT(snprintf(text, 16, "\\N"));
+		(void)snprintf(text, 16, "\\N");
 	if (rune == 0xa0)
-		IGNORE_RESULT(snprintf(text, 16, "\\_"));
+		(void)snprintf(text, 16, "\\_");
 	if (rune == 0x2028 || rune == 0x2029)
-		IGNORE_RESULT(snprintf(text, 16, "\\%c", rune == 0x2028 ? 'L' : 'P'));
+		(void)snprintf(text, 16, "\\%c", rune == 0x2028 ? 'L' : 'P');
 }
 
 static void
@@ -347,9 +347,9 @@ compare_keys(const void *a, const void *b)
 	in_digits = i > 0 && has_digit(x, i - 1);
 	while (i > 0 && ((unsigned char)x.p[i] & 0xc0) == 0x80)
 		i--;
-	IGNORE_RESULT(utf8_decode(x.p + i, x.len - i, &rune));
+	(void)utf8_decode(x.p + i, x.len - i, &rune);
 	letter_x = uc_is_general_category(rune, UC_LETTER);
-	IGNORE_RESULT(utf8_decode(y.p + i, y.len - i, &rune));
+	(void)utf8_decode(y.p + i, y.len - i, &rune);
 	letter_y = uc_is_general_category(rune, UC_LETTER);
 	if (letter_x != letter_y)
 		return in_digits == letter_x ? -1 : 1;

@@ -50,7 +50,7 @@ need_key(struct reader *r, const struct ir_stmt *path)
 	condition.value = r->func->constants[~path->args[--above.n_args]];
 	if (condition.value.tag != VALUE_STRING)
 		return;
-	IGNORE_RESULT(get_document(r, path, &is_new));
+	(void)get_document(r, path, &is_new);
 	condition.document = get_document(r, &above, &ignored)->id;
 	if (r->conditions.n == 0 || vec_last(&r->conditions).block != r->block)
 		vec_push(&r->conditions, condition);

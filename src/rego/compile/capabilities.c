@@ -38,14 +38,14 @@ builtin_find_in(const struct builtin_set *set, struct str name)
 					   capabilities_builtin(set->capabilities, name);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 invalid_capabilities(struct diag *diag, const char *reason)
 {
 	return err_set(diag, ERR_SYNTAX, "invalid capabilities: %s", reason);
 }
 
 /* Reads an array field of an object. A missing or null field yields an empty array. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 get_array_field(struct value v, const char *name, struct value *ret, struct diag *diag)
 {
 	const struct value *list = value_object_get_c(v, name);
@@ -76,7 +76,7 @@ feature_bit(struct str name)
 	return 0;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_features(struct arena *arena, struct value v, struct features *ret, struct diag *diag)
 {
 	struct value list;
@@ -104,7 +104,7 @@ read_features(struct arena *arena, struct value v, struct features *ret, struct 
 
 /* Builtins */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_builtin(struct arena *arena, struct value v, struct builtin *ret, struct diag *diag)
 {
 	const struct value *name = value_object_get_c(v, "name");
@@ -155,7 +155,7 @@ add_builtin(struct map *by_name, struct builtin *rows, size_t *n, const struct b
 	*entry = *row;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_builtins(struct arena *arena, struct value v, struct rego_capabilities *capabilities,
     struct diag *diag)
 {
@@ -183,7 +183,7 @@ read_builtins(struct arena *arena, struct value v, struct rego_capabilities *cap
 }
 
 /* Reads allow_net. Unlike a missing list, an empty list denies all hosts. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_hosts(struct value v, struct value *ret, struct diag *diag)
 {
 	const struct value *hosts = value_object_get_c(v, "allow_net");

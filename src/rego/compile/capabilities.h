@@ -35,5 +35,5 @@ const struct builtin *builtin_find_in(const struct builtin_set *set, struct str 
 
 /* Parses a capabilities file into `arena`. Returns ERR_SYNTAX if it is invalid,
  * or ERR_LIMIT if it exceeds the JSON limits. */
-MUST_CHECK enum err capabilities_read(struct arena *arena, struct str text,
+[[nodiscard]] enum err capabilities_read(struct arena *arena, struct str text,
     const struct rego_capabilities **ret, struct diag *diag);

@@ -88,7 +88,7 @@ rule_kind(const struct ast_rule *rule)
 /* Compiles the modules together, in place. They must live in `arena`, and they
  * become part of the immutable result. Returns ERR_SYNTAX and appends to
  * `errors` on failure. */
-MUST_CHECK enum err compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
+[[nodiscard]] enum err compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
     const struct rego_options *options, struct compiled **ret, struct rego_errors *errors);
 
 /* Returns the child with that key, or NULL. */
@@ -122,7 +122,7 @@ struct compiled_query {
 /* Compiles an ad hoc query in place. The body and the result live in `arena`.
  * Names are resolved in `context`, a module without rules, which may be NULL.
  * Returns ERR_SYNTAX and appends to `errors` on failure. */
-MUST_CHECK enum err compile_query(struct arena *arena, const struct compiled *compiled,
+[[nodiscard]] enum err compile_query(struct arena *arena, const struct compiled *compiled,
     struct ast_module *context, struct ast_body body, const struct rego_options *options,
     struct compiled_query *ret, struct rego_errors *errors);
 /* Builds the result of compile_query() for `path`, the text of a rule's path,

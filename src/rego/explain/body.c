@@ -172,7 +172,7 @@ explain_failure(struct explainer *ex, unsigned indent, const struct prefix *pref
 	const char *failure, *builtin;
 	struct prefix next = { prefix->context, prefix->body, prefix->n + 1 };
 
-	IGNORE_RESULT(subquery_holds(ex, &next));
+	(void)subquery_holds(ex, &next);
 	failure = ex->failure;
 	builtin = ex->builtin_error;
 	if (written->loc->row != 0)

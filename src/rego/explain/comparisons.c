@@ -248,7 +248,7 @@ search_node(struct search *s, const struct context *outer, const struct subject 
 	size_t hits = s->hits;
 
 	if (!search_rules(s, outer, subject, args, true) && hits == s->hits)
-		IGNORE_RESULT(search_rules(s, outer, subject, args, false));
+		(void)search_rules(s, outer, subject, args, false);
 }
 
 size_t

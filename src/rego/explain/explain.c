@@ -43,7 +43,7 @@ add_result(struct explainer *ex, const struct context *context, const struct ast
 	const struct ast_term *term = rule->head.value != NULL ? rule->head.value : rule->head.key;
 	struct vm_rows rows = { 0 };
 
-	IGNORE_RESULT(subquery_term(ex, &prefix, NULL, term, &rows));
+	(void)subquery_term(ex, &prefix, NULL, term, &rows);
 	if (rule->is_default)
 		buf_add_c(ex->out, "gives ");
 	else if (rule->head.value == NULL)
@@ -203,7 +203,7 @@ explain_rules(struct explainer *ex, unsigned indent, const struct context *outer
 				break;
 	}
 	if (!any && fallback != NULL)
-		IGNORE_RESULT(explain_rule(ex, indent, outer, fallback, subject));
+		(void)explain_rule(ex, indent, outer, fallback, subject);
 }
 
 /* Writes one line per rule path at or below a node. The longest rule path
@@ -216,7 +216,7 @@ explain_package(struct explainer *ex, unsigned indent, const struct context *out
 
 	if (node->n_rules > 0) {
 		if (node->rules[0]->head.args.n == 0 && explain_line_begin(ex, indent)) {
-			IGNORE_RESULT(explain_value(ex, outer, &subject).tag);
+			(void)explain_value(ex, outer, &subject);
 			explain_line_end(ex);
 		}
 		return;
@@ -236,7 +236,7 @@ explain_node(struct explainer *ex, unsigned indent, const struct context *contex
 	if (ex->depth >= EXPLAIN_DEPTH_MAX || !explain_line_begin(ex, indent))
 		return;
 	ex->depth++;
-	IGNORE_RESULT(explain_value(ex, context, subject).tag);
+	(void)explain_value(ex, context, subject);
 	explain_line_end(ex);
 	explain_rules(ex, indent + 1, context, subject);
 	ex->depth--;

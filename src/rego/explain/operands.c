@@ -193,7 +193,7 @@ explain_add_operands(struct explainer *ex, const struct prefix *prefix, const st
 	for (size_t i = 0; i < parts.n; i++) {
 		struct vm_rows rows = { 0 };
 
-		IGNORE_RESULT(subquery_term(ex, prefix, expr, parts.items[i], &rows));
+		(void)subquery_term(ex, prefix, expr, parts.items[i], &rows);
 		buf_add_c(ex->out, i == 0 ? ", where " : ", ");
 		explain_add_source(ex, part_text(ex->arena, parts.items[i]));
 		buf_add_c(ex->out, " is ");

@@ -23,10 +23,10 @@ struct format_options {
  * ERR_SYNTAX if it does not parse or is invalid in the newest version, and
  * ERR_INVAL if it cannot be formatted without changing its meaning. On failure,
  * adds to `errors` and leaves `out` unchanged. */
-MUST_CHECK enum err format_source(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err format_source(struct arena *arena, const char *file, struct str text,
     enum rego_version version, const struct format_options *options, struct buf *out,
     struct rego_errors *errors);
 
 /* Formats a freshly parsed module like format_source(). May modify the module. */
-MUST_CHECK enum err format_module(struct arena *arena, struct ast_module *module,
+[[nodiscard]] enum err format_module(struct arena *arena, struct ast_module *module,
     const struct format_options *options, struct buf *out, struct rego_errors *errors);

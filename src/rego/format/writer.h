@@ -72,7 +72,7 @@ void line_blank(struct writer *w);
 void level_up(struct writer *w);
 
 /* Decreases the indentation. Fails if it is already zero. */
-MUST_CHECK enum write_status level_down(struct writer *w);
+[[nodiscard]] enum write_status level_down(struct writer *w);
 /* Discards the pending comments, as OPA does when a node cannot be written
  * around one. Returns `status`. */
 enum write_status discard_comments(struct writer *w, enum write_status status);
@@ -86,13 +86,13 @@ struct comments pop_comments_above(struct writer *w, unsigned row);
 /* Writes the pending comments above `row` and holds the one on `row` for the
  * end of the line. Returns WRITE_VERBATIM if the line already has a trailing
  * comment. */
-MUST_CHECK enum write_status flush_comments(struct writer *w, unsigned row);
+[[nodiscard]] enum write_status flush_comments(struct writer *w, unsigned row);
 /* Copies the source text of `loc` and drops the pending comments inside it. */
-MUST_CHECK enum write_status write_raw(struct writer *w, const struct ast_loc *loc);
+[[nodiscard]] enum write_status write_raw(struct writer *w, const struct ast_loc *loc);
 
 /* Undoes everything since the writer was `before` and had `len` bytes of output,
  * and copies the source text of `loc` instead. */
-MUST_CHECK enum write_status rewrite_verbatim(struct writer *w, const struct writer *before,
+[[nodiscard]] enum write_status rewrite_verbatim(struct writer *w, const struct writer *before,
     size_t len, const struct ast_loc *loc);
 
 /* -- locations -- */
@@ -240,7 +240,7 @@ enum write_status write_imports(struct writer *w, const struct import_line *line
 /* Returns ERR_INVAL and records an error if `formatted` parses to a different
  * meaning than the module. Returns OK if it does not parse at all. Modifies the
  * module. */
-MUST_CHECK enum err format_check_equivalence(struct arena *arena, struct ast_module *module,
+[[nodiscard]] enum err format_check_equivalence(struct arena *arena, struct ast_module *module,
     struct str formatted, const struct format_options *options, struct rego_errors *errors);
 /* Records an error for each construct that the Rego version `newest` rejects. */
 void format_check_version(struct arena *arena, const struct ast_module *module,

@@ -164,7 +164,7 @@ normalize_document(struct builtin_ctx *ctx, enum node node, struct value v, stru
 {
 	if (value_depth(v) <= 4 * GQL_DEPTH_MAX && normalize(ctx, node, v, ret))
 		return true;
-	IGNORE_RESULT(builtin_fail(ctx, "json: the object is not a GraphQL document"));
+	(void)builtin_fail(ctx, "json: the object is not a GraphQL document");
 	return false;
 }
 

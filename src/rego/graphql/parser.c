@@ -19,8 +19,8 @@ fail(struct gql_parser *p, struct gql_token at, const char *fmt, ...)
 		va_start(ap, fmt);
 		buf_vprintf(&text, fmt, ap);
 		va_end(ap);
-		IGNORE_RESULT(builtin_fail(p->ctx, "%s in GraphQL string at location %u:%u",
-		    buf_cstr(&text), at.row, at.col));
+		(void)builtin_fail(p->ctx, "%s in GraphQL string at location %u:%u",
+		    buf_cstr(&text), at.row, at.col);
 		buf_fini(&text);
 	}
 	p->failed = true;
@@ -92,7 +92,7 @@ describe_token(struct gql_parser *p, struct gql_token token)
 	sink_c(&sink, gql_kind_text(token.kind));
 	sink_byte(&sink, ' ');
 	sink_quote(&sink, token.text);
-	IGNORE_RESULT(sink_end(&sink, &ret));
+	(void)sink_end(&sink, &ret);
 	return ret;
 }
 
@@ -186,7 +186,7 @@ gql_name(struct gql_parser *p)
 {
 	struct gql_token token = gql_peek(p);
 
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_NAME)));
+	(void)gql_expect(p, GQL_NAME);
 	return value_string(token.text);
 }
 
@@ -250,7 +250,7 @@ gql_type(struct gql_parser *p)
 		type = gql_node(p, 3);
 		record_set(&type, "NamedType", value_string_c(""));
 		gql_set(&type, "Elem", gql_type(p));
-		IGNORE_RESULT(value_defined(gql_expect(p, GQL_BRACKET_R)));
+		(void)gql_expect(p, GQL_BRACKET_R);
 		p->depth--;
 	} else {
 		type = gql_node(p, 3);
@@ -278,7 +278,7 @@ read_children(struct gql_parser *p, bool constant)
 		if (object) {
 			gql_set(&child, "Comment", p->comment);
 			record_set(&child, "Name", gql_name(p));
-			IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
+			(void)gql_expect(p, GQL_COLON);
 		}
 		gql_set(&child, "Value", gql_value(p, constant));
 		list_add(p->ctx, &list, record_value(&child));
@@ -338,7 +338,7 @@ read_any_argument(struct gql_parser *p, bool constant)
 
 	gql_set(&argument, "Comment", p->comment);
 	record_set(&argument, "Name", gql_name(p));
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
+	(void)gql_expect(p, GQL_COLON);
 	gql_set(&argument, "Value", gql_value(p, constant));
 	return record_value(&argument);
 }
@@ -453,9 +453,9 @@ read_variable(struct gql_parser *p)
 	gql_set(&node, "Comment", join_comments(p, text.comment, p->comment));
 	record_set(&node, "Description", text.text);
 	record_set(&node, "Used", value_bool(false));
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_DOLLAR)));
+	(void)gql_expect(p, GQL_DOLLAR);
 	record_set(&node, "Variable", gql_name(p));
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
+	(void)gql_expect(p, GQL_COLON);
 	gql_set(&node, "Type", gql_type(p));
 	if (gql_skip(p, GQL_EQUALS))
 		gql_set(&node, "DefaultValue", gql_value(p, true));
@@ -499,7 +499,7 @@ read_fragment(struct gql_parser *p, struct gql_description text)
 	record_set(&node, "Name", read_fragment_name(p));
 	gql_set(&node, "VariableDefinition",
 	    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_variable, NULL));
-	IGNORE_RESULT(value_defined(gql_expect_word(p, "on")));
+	(void)gql_expect_word(p, "on");
 	record_set(&node, "TypeCondition", gql_name(p));
 	gql_set(&node, "Directives", gql_directives(p, false));
 	gql_set(&node, "SelectionSet", read_selections(p));

@@ -30,7 +30,7 @@ read_input(struct gql_parser *p)
 
 	read_description(p, &node);
 	record_set(&node, "Name", gql_name(p));
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
+	(void)gql_expect(p, GQL_COLON);
 	gql_set(&node, "Type", gql_type(p));
 	if (gql_skip(p, GQL_EQUALS))
 		gql_set(&node, "DefaultValue", gql_value(p, true));
@@ -52,7 +52,7 @@ read_field(struct gql_parser *p)
 	read_description(p, &node);
 	record_set(&node, "Name", gql_name(p));
 	gql_set(&node, "Arguments", read_arguments(p));
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
+	(void)gql_expect(p, GQL_COLON);
 	gql_set(&node, "Type", gql_type(p));
 	gql_set(&node, "Directives", gql_directives(p, true));
 	return record_value(&node);
@@ -155,7 +155,7 @@ read_root(struct gql_parser *p)
 
 	gql_set(&node, "Comment", p->comment);
 	record_set(&node, "Operation", gql_operation_kind(p));
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_COLON)));
+	(void)gql_expect(p, GQL_COLON);
 	record_set(&node, "Type", gql_name(p));
 	return record_value(&node);
 }
@@ -205,7 +205,7 @@ read_directive(struct gql_parser *p, struct gql_description text, struct value e
 	struct record node;
 	size_t before;
 
-	IGNORE_RESULT(value_defined(gql_expect(p, GQL_AT)));
+	(void)gql_expect(p, GQL_AT);
 	node = gql_node(p, 8);
 	record_set(&node, "Description", text.text);
 	gql_set(&node, "BeforeDescriptionComment", text.comment);
@@ -224,7 +224,7 @@ read_directive(struct gql_parser *p, struct gql_description text, struct value e
 		gql_next(p);
 		record_set(&node, "IsRepeatable", value_bool(true));
 	}
-	IGNORE_RESULT(value_defined(gql_expect_word(p, "on")));
+	(void)gql_expect_word(p, "on");
 	gql_set(&node, "Locations", read_names(p, GQL_PIPE, read_location));
 	return record_value(&node);
 }

@@ -35,7 +35,7 @@ index_nodes(struct value list, const char *key, struct map *ret)
 		struct str name = value_str(gql_get(list.items[i], key));
 
 		if (!map_has(ret, name))
-			IGNORE_RESULT(map_put(ret, name, (void *)(uintptr_t)&list.items[i]));
+			(void)map_put(ret, name, (void *)(uintptr_t)&list.items[i]);
 	}
 }
 
@@ -312,7 +312,7 @@ walk_spread(struct gql_check *c, const struct gql_type *parent, struct value nod
 	const struct gql_type *type;
 
 	if (!c->past_first_fragment)
-		IGNORE_RESULT(map_put(&c->used_fragments, value_str(name), c));
+		(void)map_put(&c->used_fragments, value_str(name), c);
 	walk_directives(c, gql_get(node, "Directives"), "FRAGMENT_SPREAD");
 	if (fragment == NULL) {
 		gql_error(c, node, "Unknown fragment \"" STR_FMT "\".", NAME(name));
@@ -367,8 +367,8 @@ top_fields(struct gql_check *c, struct value list, unsigned depth, struct list *
 		if (source == NULL || !builtin_charge_steps(c->ctx, NODE_WORK))
 			return false;
 		if (kind != GQL_FIELD)
-			IGNORE_RESULT(top_fields(c, gql_get(*source, "SelectionSet"), depth - 1,
-			    ret));
+			(void)top_fields(c, gql_get(*source, "SelectionSet"), depth - 1,
+			    ret);
 		else if (gql_find_by_name(c->ctx, list_value(ret), name) == NULL)
 			list_add(c->ctx, ret, node);
 	}
@@ -385,7 +385,7 @@ check_subscription(struct gql_check *c, struct value node)
 	    arena_printf(c->ctx->arena, "Subscription \"" STR_FMT "\"", NAME(name));
 
 	/* Fragment cycles are reported separately. */
-	IGNORE_RESULT(top_fields(c, gql_get(node, "SelectionSet"), 32, &fields));
+	(void)top_fields(c, gql_get(node, "SelectionSet"), 32, &fields);
 	if (fields.n > 1)
 		gql_error(c, fields.items[1], "%s must select only one top level field.", subject);
 	for (size_t i = 0; i < fields.n; i++)

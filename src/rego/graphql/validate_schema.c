@@ -189,7 +189,7 @@ fail(struct gql_schema *s, struct value position, const char *fmt, ...)
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	IGNORE_RESULT(builtin_fail(s->ctx, "%s", buf_cstr(&text)));
+	(void)builtin_fail(s->ctx, "%s", buf_cstr(&text));
 	buf_fini(&text);
 }
 
@@ -219,7 +219,7 @@ new_type(struct gql_schema *s, struct value node)
 	type->name = gql_get(node, "Name");
 	type->kind = gql_get(node, "Kind");
 	type->position = AT(node);
-	IGNORE_RESULT(map_put(&s->types, value_str(type->name), type));
+	(void)map_put(&s->types, value_str(type->name), type);
 	add_type(s, &s->sorted, type);
 	return type;
 }
@@ -309,8 +309,8 @@ read_directives(struct gql_schema *s, struct value document, bool builtin)
 		if (duplicate)
 			fail(s, AT(list.items[i]), "Cannot redeclare directive " STR_FMT ".",
 			    NAME(name));
-		IGNORE_RESULT(map_put(&s->directives, value_str(name),
-		    (void *)(uintptr_t)&list.items[i]));
+		(void)map_put(&s->directives, value_str(name),
+		    (void *)(uintptr_t)&list.items[i]);
 	}
 	for (uint32_t i = 0; extensions.tag == VALUE_ARRAY && i < extensions.len; i++)
 		if (gql_directive_find(s, gql_get(extensions.items[i], "Name")) == NULL)
@@ -815,7 +815,7 @@ check_roots(struct gql_schema *s)
 	if (s->roots[0] != NULL && own != NULL)
 		for (size_t i = 0; i < own->fields.n; i++)
 			list_add(s->ctx, &s->roots[0]->fields, own->fields.items[i]);
-	IGNORE_RESULT(map_delete(&s->types, STR("__Query")));
+	(void)map_delete(&s->types, STR("__Query"));
 }
 
 /* -- entry points -- */

@@ -70,7 +70,7 @@ cache_free(struct cache *cache)
 	while ((entry = map_next(&cache->entries, &i)) != NULL)
 		arena_free(((struct cache_entry *)entry->data)->arena);
 	map_fini(&cache->entries);
-	IGNORE_RESULT(pthread_mutex_destroy(&cache->lock));
+	(void)pthread_mutex_destroy(&cache->lock);
 	mem_free(cache);
 }
 
@@ -98,14 +98,14 @@ find(struct cache *cache, struct str key, struct arena *arena, struct rego_reply
 	const struct cache_entry *cached;
 	bool found;
 
-	IGNORE_RESULT(pthread_mutex_lock(&cache->lock));
+	(void)pthread_mutex_lock(&cache->lock);
 	cached = map_get(&cache->entries, key);
 	found = cached != NULL && arena_room(arena, cached->bytes);
 	if (found) {
 		*ret = copy_reply(arena, &cached->reply);
 		*ret_until_ns = cached->expires_ns;
 	}
-	IGNORE_RESULT(pthread_mutex_unlock(&cache->lock));
+	(void)pthread_mutex_unlock(&cache->lock);
 	return found;
 }
 
@@ -120,16 +120,16 @@ store(struct cache *cache, struct str key, const struct rego_reply *reply, int64
 		.reply = copy_reply(arena, reply),
 		.expires_ns = until_ns };
 	cached->bytes = arena_bytes(arena);
-	IGNORE_RESULT(pthread_mutex_lock(&cache->lock));
+	(void)pthread_mutex_lock(&cache->lock);
 	drop(cache, key);
 	if (cached->bytes <= cache->bytes_max) {
 		evict(cache, cached->bytes);
 		cache->bytes += cached->bytes;
-		IGNORE_RESULT(map_put(&cache->entries, cached->key, cached));
+		(void)map_put(&cache->entries, cached->key, cached);
 	} else {
 		arena_free(arena);
 	}
-	IGNORE_RESULT(pthread_mutex_unlock(&cache->lock));
+	(void)pthread_mutex_unlock(&cache->lock);
 }
 
 /* -- freshness -- */
@@ -245,7 +245,7 @@ freshen(struct arena *arena, const struct rego_reply *old, const struct rego_rep
 
 /* Revalidates a stale response with a conditional request. Sets `*ret_valid` if
  * `*ret` is the response to use. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 revalidate(const struct send_context *send_ctx, const struct rego_reply *old,
     struct rego_reply *ret, bool *ret_valid, struct diag *diag)
 {

@@ -13,5 +13,5 @@ void cache_free(struct cache *cache);
 /* Returns the cached response for `key` if it is fresh. Otherwise revalidates
  * it or sends the request, and stores the response if the request and the
  * server allow that. Fails like send_request(). */
-MUST_CHECK enum err cache_send(struct cache *cache, struct value key,
+[[nodiscard]] enum err cache_send(struct cache *cache, struct value key,
     const struct send_context *sending, struct rego_reply *ret, struct diag *diag);

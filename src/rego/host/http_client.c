@@ -59,8 +59,8 @@ void
 curl_pool_free(struct curl_pool *pool)
 {
 	if (pool->idle != NULL)
-		IGNORE_RESULT(curl_multi_cleanup(pool->idle));
-	IGNORE_RESULT(pthread_mutex_destroy(&pool->lock));
+		(void)curl_multi_cleanup(pool->idle);
+	(void)pthread_mutex_destroy(&pool->lock);
 	mem_free(pool);
 }
 
@@ -70,10 +70,10 @@ pool_swap(struct curl_pool *pool, CURLM *with)
 {
 	CURLM *previous;
 
-	IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
+	(void)pthread_mutex_lock(&pool->lock);
 	previous = pool->idle;
 	pool->idle = with;
-	IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
+	(void)pthread_mutex_unlock(&pool->lock);
 	return previous;
 }
 
@@ -137,7 +137,7 @@ extract_unix_socket(struct exchange *x)
 
 /* Sets the URL, which may be relative to the previous one, and checks the
  * allowlist. A redirect cannot lead to a Unix socket. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 set_url(struct exchange *x, const char *url, struct diag *diag)
 {
 	const char *scheme;
@@ -158,7 +158,7 @@ static const char *
 redacted_url(struct exchange *x)
 {
 	if (url_part(x, CURLUPART_PASSWORD)[0] != '\0')
-		IGNORE_RESULT(curl_url_set(x->url, CURLUPART_PASSWORD, "***", 0));
+		(void)curl_url_set(x->url, CURLUPART_PASSWORD, "***", 0);
 	return url_part(x, CURLUPART_URL);
 }
 
@@ -453,15 +453,15 @@ perform(struct exchange *x)
 	while (running > 0 && !is_cancelled(x->send_ctx->call)) {
 		MUST(curl_multi_perform(multi, &running) == CURLM_OK);
 		if (running > 0)
-			IGNORE_RESULT(curl_multi_poll(multi, NULL, 0, WAIT_MS, NULL));
+			(void)curl_multi_poll(multi, NULL, 0, WAIT_MS, NULL);
 	}
 	message = curl_multi_info_read(multi, &left);
 	if (message != NULL)
 		code = message->data.result;
-	IGNORE_RESULT(curl_multi_remove_handle(multi, x->easy));
+	(void)curl_multi_remove_handle(multi, x->easy);
 	multi = pool_swap(x->send_ctx->pool, multi);
 	if (multi != NULL) /* another thread returned its handle first */
-		IGNORE_RESULT(curl_multi_cleanup(multi));
+		(void)curl_multi_cleanup(multi);
 	return code;
 }
 
@@ -476,16 +476,16 @@ perform_without_sigpipe(struct exchange *x)
 
 	sigemptyset(&pipe);
 	sigaddset(&pipe, SIGPIPE);
-	IGNORE_RESULT(sigpending(&waiting));
-	IGNORE_RESULT(pthread_sigmask(SIG_BLOCK, &pipe, &before));
+	(void)sigpending(&waiting);
+	(void)pthread_sigmask(SIG_BLOCK, &pipe, &before);
 	code = perform(x);
 	if (sigismember(&waiting, SIGPIPE) != 1)
-		IGNORE_RESULT(sigtimedwait(&pipe, NULL, &now));
-	IGNORE_RESULT(pthread_sigmask(SIG_SETMASK, &before, NULL));
+		(void)sigtimedwait(&pipe, NULL, &now);
+	(void)pthread_sigmask(SIG_SETMASK, &before, NULL);
 	return code;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 fail(struct exchange *x, CURLcode code, struct diag *diag)
 {
 	const char *text = x->text[0] != '\0' ? x->text : curl_easy_strerror(code);
@@ -505,7 +505,7 @@ fail(struct exchange *x, CURLcode code, struct diag *diag)
 	return err_set(diag, ERR_IO, "%s \"%.500s\": %s", x->method, redacted_url(x), text);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 {
 	CURLU *real = x->url;
@@ -531,7 +531,7 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	if (code != CURLE_OK) {
 		e = fail(x, code, diag);
 	} else {
-		IGNORE_RESULT(curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE, &status));
+		(void)curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE, &status);
 		drop_headers(x);
 		*ret = (struct rego_reply){ .status = (unsigned)status,
 			.reason = x->reason,
@@ -553,7 +553,7 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 /* -- redirects and retries -- */
 
 /* Applies a redirect. Clears `*ret_again` if the response is final. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 follow_redirect(struct exchange *x, const struct rego_reply *reply, bool *ret_again,
     struct diag *diag)
 {
@@ -573,7 +573,7 @@ follow_redirect(struct exchange *x, const struct rego_reply *reply, bool *ret_ag
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 try_once(const struct send_context *send_ctx, struct rego_reply *ret, struct diag *diag)
 {
 	const struct request *request = send_ctx->request;
@@ -613,9 +613,9 @@ backoff_sleep(uint64_t retry, const struct rego_host_call *call)
 	ms += (int64_t)(rng_os_u64() % (uint64_t)ms) / 5;
 	until = clock_mono_ns() + ms * NS_PER_MS;
 	while (clock_mono_ns() < until && !is_cancelled(call))
-		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = MIN(ms, (int64_t)WAIT_MS) *
+		(void)nanosleep(&(struct timespec){ .tv_nsec = MIN(ms, (int64_t)WAIT_MS) *
 						NS_PER_MS },
-		    NULL));
+		    NULL);
 }
 
 enum err

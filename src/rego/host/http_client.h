@@ -24,9 +24,9 @@ struct send_context {
 /* Sends a request, follows redirects if enabled, and retries after network
  * errors and timeouts. Blocks. The response is allocated in the call's arena.
  * Returns ERR_EVAL, ERR_IO, ERR_TIMEOUT, ERR_LIMIT or ERR_CANCELLED on failure. */
-MUST_CHECK enum err send_request(const struct send_context *send_ctx, struct rego_reply *ret,
+[[nodiscard]] enum err send_request(const struct send_context *send_ctx, struct rego_reply *ret,
     struct diag *diag);
 /* Returns ERR_EVAL if `hosts` is an array that does not contain `host`. */
-MUST_CHECK enum err send_check_host(struct value hosts, struct str host, struct diag *diag);
+[[nodiscard]] enum err send_check_host(struct value hosts, struct str host, struct diag *diag);
 /* Returns the value of the first header with this name, ignoring case, or "". */
 struct str reply_header(const struct rego_reply *reply, const char *name);

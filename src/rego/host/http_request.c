@@ -17,7 +17,7 @@ enum {
 
 /* Reads a string and, like OPA, strips surrounding quotes. Leaves `*ret`
  * unchanged if the parameter is absent. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_text(struct value from, const char *name, struct str *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, name);
@@ -37,7 +37,7 @@ read_text(struct value from, const char *name, struct str *ret, struct diag *dia
 }
 
 /* Reads a string like read_text() as a C string. Rejects NUL bytes. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_c_string(struct arena *arena, struct value from, const char *name, const char **ret,
     struct diag *diag)
 {
@@ -53,7 +53,7 @@ read_c_string(struct arena *arena, struct value from, const char *name, const ch
 }
 
 /* Reads a boolean. Like Go's ParseBool, also accepts 0 and 1. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_flag(struct value from, const char *name, bool *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, name);
@@ -71,7 +71,7 @@ read_flag(struct value from, const char *name, bool *ret, struct diag *diag)
 }
 
 /* Reads a strict boolean, which defaults to false. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_bool(struct value from, const char *name, bool *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, name);
@@ -82,7 +82,7 @@ read_bool(struct value from, const char *name, bool *ret, struct diag *diag)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_count(struct value from, const char *name, uint64_t *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, name);
@@ -96,7 +96,7 @@ read_count(struct value from, const char *name, uint64_t *ret, struct diag *diag
 
 /* Reads the timeout: nanoseconds as a number or string, or a duration such as
  * "1.5s". */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_timeout(struct arena *arena, struct value from, int64_t *ret_ms, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, "timeout");
@@ -129,7 +129,7 @@ static const char *const sources[] = { "", "_file", "_env_variable" };
 
 /* Reads the PEM value of parameter `name` from one source. `ret->p` is NULL if
  * it is not set. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_pem(struct arena *arena, struct value from, const char *name, size_t source, struct str *ret,
     struct diag *diag)
 {
@@ -160,7 +160,7 @@ read_pem(struct arena *arena, struct value from, const char *name, size_t source
 
 /* Appends the file in SSL_CERT_FILE, if that replaces the system's CAs. libcurl would ignore the
  * file beside CAs that it is given in memory. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_ssl_cert_file(struct buf *authorities, struct diag *diag)
 {
 	const char *path = getenv("SSL_CERT_FILE");
@@ -177,7 +177,7 @@ add_ssl_cert_file(struct buf *authorities, struct diag *diag)
 
 /* Combines the CA certificates of all sources, and uses the first client
  * certificate that has a key. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_certificates(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	struct buf all = { 0 };
@@ -244,7 +244,7 @@ is_named(struct str name, const char *as)
 	return name.len == strlen(as) && strncasecmp(name.p, as, name.len) == 0;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_headers(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	const struct value *all = value_object_get_c(from, "headers");
@@ -278,7 +278,7 @@ read_headers(struct arena *arena, struct value from, struct request *ret, struct
 
 /* -- method, body and caching -- */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_method(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	struct str text = { 0 };
@@ -299,7 +299,7 @@ read_method(struct arena *arena, struct value from, struct request *ret, struct 
 }
 
 /* Reads the body. `raw_body` takes precedence over `body`. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_body(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	const struct value *body = value_object_get_c(from, "body");
@@ -316,7 +316,7 @@ read_body(struct arena *arena, struct value from, struct request *ret, struct di
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_caching(struct value from, struct request *ret, struct diag *diag)
 {
 	const struct value *mode = value_object_get_c(from, "caching_mode");

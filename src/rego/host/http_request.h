@@ -25,5 +25,5 @@ struct request {
 /* Parses and validates a request object. The result is allocated in the arena
  * or borrows from `from`. Returns ERR_EVAL, naming the invalid parameter, or
  * ERR_LIMIT if the body is too large. */
-MUST_CHECK enum err http_send_request_parse(struct arena *arena, struct value from,
+[[nodiscard]] enum err http_send_request_parse(struct arena *arena, struct value from,
     struct request *ret, struct diag *diag);

@@ -68,7 +68,7 @@ partial_eval_ref(struct partial *p, struct ast_term *ref, struct value *ret)
 			return false;
 		known = arena_alloc(p->arena, sizeof(*known));
 		*known = rows.list.n == 0 ? VALUE_UNDEF : rows.list.items[0].values[0];
-		IGNORE_RESULT(map_put(&p->constants, str_from_c(text), known));
+		(void)map_put(&p->constants, str_from_c(text), known);
 	}
 	if (p->only_small && value_defined(*known) && partial_is_large(*known))
 		return false;

@@ -99,7 +99,7 @@ struct partial_result {
  * a ref may cover both rules and base documents. The result lives in `arena`;
  * also call partial_result_fini(). Fails like an evaluation, appending to
  * `errors`. */
-MUST_CHECK enum err partial_query(const struct plan *plan, const struct partial_options *options,
+[[nodiscard]] enum err partial_query(const struct plan *plan, const struct partial_options *options,
     const struct compiled_query *query, struct arena *arena, struct partial_result *ret,
     struct rego_errors *errors);
 

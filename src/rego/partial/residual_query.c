@@ -79,7 +79,7 @@ redirect_to_support(struct residual *r, struct ast_term *term)
 
 	r->p->under_with = true;
 	if (ref.n > 1 && ref.items[1]->kind == TERM_SCALAR && partial_is_virtual(r->p, &ref)) {
-		IGNORE_RESULT(partial_each_node(r->p, &ref, queue_node, r));
+		(void)partial_each_node(r->p, &ref, queue_node, r);
 		term->list = support_ref(r->p, &ref, 1)->list;
 	} else {
 		r->needs_input |= !partial_each_node(r->p, &ref, has_no_rules, NULL);

@@ -94,7 +94,7 @@ reach_term(struct ast_visitor *visitor, struct ast_term *term)
 	struct reach *r = visitor->ctx;
 
 	if (term->kind == TERM_REF && ast_is_var(term->list.items[0], "data"))
-		IGNORE_RESULT(partial_each_node(r->p, &term->list, reach_node, r));
+		(void)partial_each_node(r->p, &term->list, reach_node, r);
 	return false;
 }
 
@@ -106,7 +106,7 @@ partial_reachable_rules(const struct partial *p, const struct ast_list *refs, si
 	struct ast_visitor visitor = { .term = reach_term, .ctx = &r, .no_constants = true };
 
 	for (size_t i = 0; i < n; i++)
-		IGNORE_RESULT(partial_each_node(p, &refs[i], reach_node, &r));
+		(void)partial_each_node(p, &refs[i], reach_node, &r);
 	if (body != NULL)
 		ast_walk_body(&visitor, body);
 	for (size_t i = 0; i < r.found.n; i++)

@@ -273,7 +273,7 @@ follow(struct chain *c, const struct ir_stmt *scan, uint32_t max)
 	c->outer = MAX(scan->target, scan->b);
 	c->borrowed = INT32_MAX;
 	c->join = (struct ir_join){ 0 };
-	IGNORE_RESULT(add_fixed_operand(c, scan->a));
+	(void)add_fixed_operand(c, scan->a);
 	for (uint32_t i = 0; i < block->n && n < max; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
 
@@ -347,7 +347,7 @@ plan_scan_join(struct planner *p, const struct ir_stmt *scan, const struct ir_st
 	}
 	if (useful_len == 0)
 		return NULL;
-	IGNORE_RESULT(follow(&chain, scan, useful_len));
+	(void)follow(&chain, scan, useful_len);
 	join = arena_memdup(p->arena, &chain.join, sizeof(chain.join));
 	join->persistent = of_data && join->n_fixed == 1 && !join->wide;
 	join->keys = keys_block(p, &chain, 0);

@@ -22,13 +22,13 @@ struct plan {
 /* Plans a policy. `ret` borrows `compiled` and allocates in its arena. Returns
  * ERR_SYNTAX and appends to `errors` if a rule exceeds the IR's limits or
  * misuses a compiler-internal name. */
-MUST_CHECK enum err plan_init(struct plan *ret, const struct compiled *compiled,
+[[nodiscard]] enum err plan_init(struct plan *ret, const struct compiled *compiled,
     struct rego_errors *errors);
 
 /* Plans a query in `arena`. Its result rows hold the expression values followed
  * by the variable values. `plan` must outlive the result. Fails like
  * plan_init(). */
-MUST_CHECK enum err plan_query(const struct plan *plan, struct arena *arena,
+[[nodiscard]] enum err plan_query(const struct plan *plan, struct arena *arena,
     const struct compiled_query *query, struct ir_func **ret, struct rego_errors *errors);
 
 /* Appends a ref up to its first variable, in OPA's format: a.b["c d"][1]. The

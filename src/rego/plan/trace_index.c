@@ -413,7 +413,7 @@ add_call(struct indexer *ix, struct str name, const struct ast_list *call)
 
 	if (str_eq_c(name, "eq") || str_eq_c(name, "equal")) {
 		if (!try_element(ix, a, b) && !try_element(ix, b, a) && !try_equal(ix, a, b))
-			IGNORE_RESULT(try_equal(ix, b, a));
+			(void)try_equal(ix, b, a);
 	} else if (str_eq_c(name, "internal.member_2")) {
 		add_member(ix, a, b);
 	} else if (str_eq_c(name, "startswith")) {

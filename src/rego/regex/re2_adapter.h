@@ -1,7 +1,6 @@
 /* The C interface to RE2, which is a C++ library. Internal to this folder. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -25,13 +25,13 @@ enum { REGEX_NONE = UINT32_MAX }; /* offset of a group that did not match */
 
 /* Compiles a pattern, without borrowing it. Returns ERR_SYNTAX with Go's
  * message, or ERR_LIMIT if the budget is exhausted or the pattern is too large or unsupported. */
-MUST_CHECK enum err regex_compile(struct str pattern, const struct regex_budget *budget,
+[[nodiscard]] enum err regex_compile(struct str pattern, const struct regex_budget *budget,
     struct regex **ret, struct diag *diag);
 
 /* Charges now for the compilations that later searches may need. A search then costs the same
  * whichever others came before it, so evaluations can share the regex. Returns ERR_LIMIT if the
  * budget is exhausted. */
-MUST_CHECK enum err regex_share(struct regex *regex, const struct regex_budget *budget);
+[[nodiscard]] enum err regex_share(struct regex *regex, const struct regex_budget *budget);
 
 /* Frees a regex. Accepts NULL. */
 void regex_free(struct regex *regex);
@@ -48,7 +48,7 @@ struct str regex_group_name(const struct regex *regex, size_t i);
  * first n / 2 groups, stores the start and end of group i in captures[2 * i]
  * and captures[2 * i + 1], or REGEX_NONE. With n = 0 it only tests for a match.
  * Returns ERR_LIMIT if the budget is exhausted. */
-MUST_CHECK enum err regex_search(struct regex *regex, struct str text, size_t from,
+[[nodiscard]] enum err regex_search(struct regex *regex, struct str text, size_t from,
     const struct regex_budget *budget, uint32_t *captures, size_t n, bool *ret_found);
 
 /* An iterator over successive matches. Like Go's FindAll, it skips an empty
@@ -63,5 +63,5 @@ struct regex_iterator {
 };
 
 /* Finds the next match and reports it like regex_search(). `n` must be at least 2. */
-MUST_CHECK enum err regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
+[[nodiscard]] enum err regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
     bool *ret_found);

@@ -254,7 +254,7 @@ scan_unicode_class(struct scanner *s, size_t from, struct class_size *size)
 	struct str head;
 
 	if (has_braces)
-		IGNORE_RESULT(skip_prefix(s, "^"));
+		(void)skip_prefix(s, "^");
 	head = text_since(s, from);
 	if (!read_class_name(s, has_braces, name))
 		return pattern_error(s->diag, "invalid character class range", text_since(s, from));

@@ -528,7 +528,7 @@ read_reference(struct schema_reader *r, struct value v, struct schema *s, bool *
 		return true;
 	}
 	target = arena_zalloc(r->ctx->arena, sizeof(*target));
-	IGNORE_RESULT(map_put(&r->read, ref, target));
+	(void)map_put(&r->read, ref, target);
 	*ret_done = true;
 	s->ref = target;
 	if (!schema_resolve(r, ref, &document))

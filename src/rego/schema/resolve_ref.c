@@ -23,7 +23,7 @@ schema_fail(struct schema_reader *r, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	r->status = builtin_fail(r->ctx, "%s", text);
 	return false;
@@ -32,8 +32,8 @@ schema_fail(struct schema_reader *r, const char *fmt, ...)
 enum builtin_status
 schema_too_deep(struct builtin_ctx *ctx)
 {
-	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT, "the schema nests more than %d levels deep",
-	    SCHEMA_DEPTH_MAX));
+	(void)err_set(&ctx->diag, ERR_LIMIT, "the schema nests more than %d levels deep",
+	    SCHEMA_DEPTH_MAX);
 	return BUILTIN_HALT;
 }
 
@@ -205,7 +205,7 @@ put_document(struct schema_reader *r, struct str at, struct value v, unsigned dr
 	struct schema_document *d = arena_alloc(r->ctx->arena, sizeof(*d));
 
 	*d = (struct schema_document){ v, draft };
-	IGNORE_RESULT(map_put(&r->documents, at, d));
+	(void)map_put(&r->documents, at, d);
 }
 
 /* Returns a map key for an object's identity: the address of its pairs, which
@@ -233,7 +233,7 @@ put_absolute(struct schema_reader *r, struct value object, struct str ref)
 	*key = object;
 	*s = ref;
 	if (map_get(&r->absolute, identity(key)) == NULL)
-		IGNORE_RESULT(map_put(&r->absolute, identity(key), s));
+		(void)map_put(&r->absolute, identity(key), s);
 }
 
 static bool

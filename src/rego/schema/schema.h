@@ -7,5 +7,5 @@
 
 /* Converts a JSON Schema to the closest Rego type, allocated in `arena`.
  * Returns ERR_SYNTAX for an invalid schema and ERR_LIMIT if it is too large. */
-MUST_CHECK enum err schema_to_type(struct arena *arena, struct value schema,
+[[nodiscard]] enum err schema_to_type(struct arena *arena, struct value schema,
     const struct type **ret, struct diag *diag);

@@ -71,8 +71,8 @@ add_text(struct sink *sink, const struct doc_path *path, const char *fmt, va_lis
 			sink_str(sink, va_arg(ap, struct str));
 			break;
 		case 'd':
-			IGNORE_RESULT(snprintf(number, sizeof(number), "%lld",
-			    va_arg(ap, long long)));
+			(void)snprintf(number, sizeof(number), "%lld",
+			    va_arg(ap, long long));
 			sink_c(sink, number);
 			break;
 		default:
@@ -102,12 +102,12 @@ add_error(struct checker *c, struct result *result, const struct doc_path *path,
 	sink_str(&whole, buf_str(&field.buf));
 	sink_c(&whole, ": ");
 	sink_str(&whole, buf_str(&text.buf));
-	IGNORE_RESULT(record_status(c, sink_end(&field, &parts[0])));
-	IGNORE_RESULT(record_status(c, sink_end(&text, &parts[1])));
-	IGNORE_RESULT(record_status(c, sink_end(&whole, &parts[2])));
+	(void)record_status(c, sink_end(&field, &parts[0]));
+	(void)record_status(c, sink_end(&text, &parts[1]));
+	(void)record_status(c, sink_end(&whole, &parts[2]));
 	pairs = builtin_pairs(c->ctx, 4);
 	if (pairs == NULL)
-		IGNORE_RESULT(record_status(c, BUILTIN_HALT));
+		(void)record_status(c, BUILTIN_HALT);
 	if (pairs == NULL || c->status != BUILTIN_OK)
 		return;
 	pairs[0] = (struct value_pair){ value_string_c("field"), parts[0] };
@@ -125,7 +125,7 @@ merge(struct checker *c, struct result *result, const struct result *from)
 	for (i = 0; i < from->errors.n; i++) {
 		if (!arena_room(c->ctx->arena,
 			(result->errors.cap + 8) * 2 * sizeof(struct value))) {
-			IGNORE_RESULT(record_status(c, builtin_memory_exceeded(c->ctx)));
+			(void)record_status(c, builtin_memory_exceeded(c->ctx));
 			return;
 		}
 		avec_push(c->ctx->arena, &result->errors, from->errors.items[i]);
@@ -186,8 +186,8 @@ check_number(struct checker *c, const struct schema *s, struct value v, const st
 	bool multiple = true;
 
 	if (value_defined(s->multiple_of))
-		IGNORE_RESULT(record_status(c,
-		    schema_is_multiple(c->ctx, v, s->multiple_of, &multiple)));
+		(void)record_status(c,
+		    schema_is_multiple(c->ctx, v, s->multiple_of, &multiple));
 	if (!multiple)
 		add_error(c, result, path, "multiple_of", "Must be a multiple of %S",
 		    decimal_float_text(c->ctx, s->multiple_of));
@@ -231,7 +231,7 @@ matches(struct checker *c, struct str pattern, struct str text)
 	status = pattern_regex(c->ctx, pattern, &regex);
 	if (status == BUILTIN_OK)
 		status = pattern_match(c->ctx, regex, text, &v);
-	IGNORE_RESULT(record_status(c, status));
+	(void)record_status(c, status);
 	return v.tag == VALUE_TRUE;
 }
 
@@ -289,8 +289,8 @@ check_common(struct checker *c, const struct schema *s, struct value v, const st
 			check_enum(c, s, text, path, result);
 	}
 	if (value_defined(s->format) && v.tag == VALUE_STRING) {
-		IGNORE_RESULT(record_status(c,
-		    schema_format(c->ctx, value_str(s->format), value_str(v), &ok)));
+		(void)record_status(c,
+		    schema_format(c->ctx, value_str(s->format), value_str(v), &ok));
 		if (!ok)
 			add_error(c, result, path, "format", "Does not match format '%S'",
 			    value_str(s->format));
@@ -358,7 +358,7 @@ check_unique(struct checker *c, struct value v, const struct doc_path *path, str
 	size_t i;
 
 	if (!arena_room(c->ctx->arena, v.len * sizeof(*all))) {
-		IGNORE_RESULT(record_status(c, builtin_memory_exceeded(c->ctx)));
+		(void)record_status(c, builtin_memory_exceeded(c->ctx));
 		return;
 	}
 	all = arena_array(c->ctx->arena, v.len, sizeof(*all));
@@ -701,15 +701,15 @@ check(struct checker *c, const struct schema *s, struct value v, const struct do
 	if (c->status != BUILTIN_OK)
 		return;
 	if (c->depth >= SCHEMA_DEPTH_MAX) {
-		IGNORE_RESULT(record_status(c, schema_too_deep(c->ctx)));
+		(void)record_status(c, schema_too_deep(c->ctx));
 		return;
 	}
 	if (!arena_room(c->ctx->arena, sizeof(struct result))) {
-		IGNORE_RESULT(record_status(c, builtin_memory_exceeded(c->ctx)));
+		(void)record_status(c, builtin_memory_exceeded(c->ctx));
 		return;
 	}
 	if (!builtin_charge_steps(c->ctx, SCHEMA_NODE_WORK)) {
-		IGNORE_RESULT(record_status(c, BUILTIN_HALT));
+		(void)record_status(c, BUILTIN_HALT);
 		return;
 	}
 	c->depth++;

@@ -64,7 +64,7 @@ struct ast_annotation {
 /* Parses one block. `first` is the METADATA line and `rest` the `n` comments
  * below it. Returns ERR_SYNTAX and sets the error's message and location if the
  * block is invalid. */
-MUST_CHECK enum err annotation_parse(struct arena *arena, const struct ast_comment *first,
+[[nodiscard]] enum err annotation_parse(struct arena *arena, const struct ast_comment *first,
     const struct ast_comment *rest, size_t n, struct ast_annotation **ret, const char **ret_error,
     struct ast_loc *ret_loc);
 
@@ -76,11 +76,11 @@ void annotations_parse(struct arena *arena, struct str source, struct ast_commen
     size_t n, struct ast_annotations *ret, struct rego_errors *errors);
 /* Attaches each annotation of the module to its package or rules. Returns false
  * and adds errors if an annotation is not allowed at its position. */
-MUST_CHECK bool annotations_attach(struct arena *arena, struct ast_module *module,
+[[nodiscard]] bool annotations_attach(struct arena *arena, struct ast_module *module,
     struct rego_errors *errors);
 /* Parses and attaches the annotations of a module that was parsed without them.
  * Does nothing if the module already has them. Returns false on errors. */
-MUST_CHECK bool ast_annotations(struct arena *arena, struct ast_module *module,
+[[nodiscard]] bool ast_annotations(struct arena *arena, struct ast_module *module,
     struct rego_errors *errors);
 
 /* Returns the scope's name, such as "rule" or "document". */

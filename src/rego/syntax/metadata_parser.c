@@ -140,7 +140,7 @@ decode_map_list(struct reader *r, const struct yaml_node *node, const struct yam
 	*ret = node;
 	for (size_t i = 0; i < node->n; i++)
 		if (has_kind(r, node->items[i], YAML_KIND_MAPPING, type_map))
-			IGNORE_RESULT(yaml_node_report_duplicates(node->items[i], &r->errors));
+			(void)yaml_node_report_duplicates(node->items[i], &r->errors);
 }
 
 static void
@@ -149,13 +149,13 @@ decode_field(struct reader *r, struct str name, const struct yaml_node *node)
 	struct ast_annotation *a = r->a;
 
 	if (str_eq_c(name, "scope"))
-		IGNORE_RESULT(decode_string(r, node, &a->scope_text));
+		(void)decode_string(r, node, &a->scope_text);
 	else if (str_eq_c(name, "title"))
-		IGNORE_RESULT(decode_string(r, node, &a->title));
+		(void)decode_string(r, node, &a->title);
 	else if (str_eq_c(name, "entrypoint"))
 		decode_bool(r, node, &a->entrypoint);
 	else if (str_eq_c(name, "description"))
-		IGNORE_RESULT(decode_string(r, node, &a->description));
+		(void)decode_string(r, node, &a->description);
 	else if (str_eq_c(name, "organizations"))
 		decode_organizations(r, node);
 	else if (str_eq_c(name, "related_resources")) {
@@ -241,7 +241,7 @@ go_print(struct value v, struct buf *out)
 }
 
 /* Records an "invalid ... definition" error and returns ERR_SYNTAX. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 invalid_definition(struct reader *r, const char *field, struct value v, const char *reason)
 {
 	struct buf text = { 0 };
@@ -343,7 +343,7 @@ read_author(struct reader *r, struct value v, struct ast_author *ret)
 	    "'name' and/or 'email' values required in object";
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_resources(struct reader *r)
 {
 	const struct yaml_node *list = r->resources;
@@ -364,7 +364,7 @@ read_resources(struct reader *r)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_authors(struct reader *r)
 {
 	const struct yaml_node *list = r->authors;
@@ -432,7 +432,7 @@ is_schema_var(const struct ast_term *term)
 	return term->kind == TERM_VAR && str_eq_c(term->var, "schema");
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_schema(struct reader *r, const struct yaml_node *pair, struct ast_schema *ret)
 {
 	const struct yaml_node *v = pair->n > 1 ? pair->items[1] : NULL;
@@ -470,7 +470,7 @@ read_schema(struct reader *r, const struct yaml_node *pair, struct ast_schema *r
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_schemas(struct reader *r)
 {
 	const struct yaml_node *list = r->schemas;
@@ -486,7 +486,7 @@ read_schemas(struct reader *r)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_unknowns(struct reader *r, const struct yaml_node *list)
 {
 	struct ast_compile *compile = r->a->compile;
@@ -515,7 +515,7 @@ read_unknowns(struct reader *r, const struct yaml_node *list)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_mask(struct reader *r, const struct yaml_node *mask)
 {
 	struct ast_term *term;
@@ -541,7 +541,7 @@ read_mask(struct reader *r, const struct yaml_node *mask)
 	return r->error == NULL ? OK : ERR_SYNTAX;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_compile(struct reader *r)
 {
 	static const char *const names[] = { "unknowns", "mask_rule" };
@@ -576,7 +576,7 @@ add_hint(const struct ast_comment *comment, struct buf *error)
 		uint32_t rune = 0xfffd;
 
 		if (*at != ':')
-			IGNORE_RESULT(utf8_decode(at, s.len - (size_t)colon - 1, &rune));
+			(void)utf8_decode(at, s.len - (size_t)colon - 1, &rune);
 		if (rune == ' ' || rune == '\t')
 			break;
 		if (symbols.len > 0)

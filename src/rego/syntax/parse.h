@@ -35,26 +35,26 @@ struct parser_options {
 };
 
 /* Parses a module with the given options. */
-MUST_CHECK enum err parse_source(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err parse_source(struct arena *arena, const char *file, struct str text,
     const struct parser_options *options, struct ast_module **ret, struct rego_errors *errors);
 /* Parses a module with all features enabled. */
-MUST_CHECK enum err parse_module(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err parse_module(struct arena *arena, const char *file, struct str text,
     enum rego_version version, struct ast_module **ret, struct rego_errors *errors);
 /* Parses a module and its METADATA annotations, with all features enabled. */
-MUST_CHECK enum err parse_annotated(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err parse_annotated(struct arena *arena, const char *file, struct str text,
     enum rego_version version, struct ast_module **ret, struct rego_errors *errors);
 /* Parses a query: expressions separated by ';' or newlines. */
-MUST_CHECK enum err parse_query(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err parse_query(struct arena *arena, const char *file, struct str text,
     enum rego_version version, bool not_keyword, struct ast_body *ret, struct rego_errors *errors);
 
 /* Parses a query with the given options. */
-MUST_CHECK enum err parse_query_with_options(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err parse_query_with_options(struct arena *arena, const char *file, struct str text,
     const struct parser_options *options, struct ast_body *ret, struct rego_errors *errors);
 /* Parses the whole text as one Rego v1 term. */
-MUST_CHECK enum err parse_term_text(struct arena *arena, struct str text, struct ast_term **ret,
+[[nodiscard]] enum err parse_term_text(struct arena *arena, struct str text, struct ast_term **ret,
     struct rego_errors *errors);
 
 /* Converts a constant term to a value. Returns ERR_SYNTAX if it contains a
  * variable, ref, call, comprehension or template. */
-MUST_CHECK enum err term_to_value(struct arena *arena, const struct ast_term *term,
+[[nodiscard]] enum err term_to_value(struct arena *arena, const struct ast_term *term,
     struct value *ret);

@@ -117,7 +117,7 @@ parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 	while (lhs != NULL && more) {
 		struct ast_term *op, *rhs;
 
-		IGNORE_RESULT(parse_keyword_as_ref(p));
+		(void)parse_keyword_as_ref(p);
 		if (p->tok.kind != TOKEN_IN)
 			break;
 		op = operator_term(p, "internal", "member_2");

@@ -437,7 +437,7 @@ hint_statement(struct parser *p, struct str name, unsigned row, bool faulty)
 	if (p->version != REGO_V0 || p->also_v1)
 		return;
 	if (p->statement_error_row == row)
-		IGNORE_RESULT(hint_keyword(p, n - 1 - faulty, name));
+		(void)hint_keyword(p, n - 1 - faulty, name);
 	p->statement_error_row = faulty && !hint_keyword(p, n - 1, name) ? row : 0;
 }
 
@@ -572,7 +572,7 @@ check_size(struct str text, const char *file, struct rego_errors *errors)
 }
 
 /* Checks that the enabled features support the requested Rego version. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_features(const struct parser_options *options, struct rego_errors *errors)
 {
 	static const char *const names[] = { "v0", "v1", "v2" };

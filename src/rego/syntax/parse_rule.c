@@ -624,15 +624,15 @@ parse_rules(struct parser *p, struct ast_module *module)
 
 	rule->loc = parser_loc(p);
 	rule->module = module;
-	IGNORE_RESULT(parse_keyword_as_ref(p));
+	(void)parse_keyword_as_ref(p);
 	if (p->tok.kind == TOKEN_DEFAULT) {
 		parser_scan(p);
 		rule->is_default = true;
-		IGNORE_RESULT(parse_keyword_as_ref(p));
+		(void)parse_keyword_as_ref(p);
 	}
 	if (p->tok.kind != TOKEN_IDENT) {
 		if (rule->is_default)
-			IGNORE_RESULT(keyword_names_rule(p, true));
+			(void)keyword_names_rule(p, true);
 		return false;
 	}
 	if (!parse_head(p, &rule->head, rule->is_default))
@@ -663,7 +663,7 @@ reject_statement(struct parser *p, const struct ast_body *body, const char *fmt,
 {
 	char text[160];
 
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%s%s", subject, fmt));
+	(void)snprintf(text, sizeof(text), "%s%s", subject, fmt);
 	parser_statement_error(p, body->exprs[0]->loc, "%s", text);
 	return false;
 }

@@ -178,7 +178,7 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 		return;
 	}
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	if (p->hint != NULL)
 		rego_error_add(&p->errors, REGO_PARSE, loc, "%s (hint: %s)", text, p->hint);
@@ -195,7 +195,7 @@ parser_statement_error(struct parser *p, const struct ast_loc *loc, const char *
 	char text[512];
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	rego_error_add(&p->statement_errors, REGO_PARSE, loc, "%s", text);
 }
@@ -224,7 +224,7 @@ parser_illegal(struct parser *p, const char *fmt, ...)
 		return;
 	}
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(note, sizeof(note), fmt, ap));
+	(void)vsnprintf(note, sizeof(note), fmt, ap);
 	va_end(ap);
 	parser_error(p, &loc, "unexpected %s %s: %s", token_text(p->tok.kind),
 	    token_is_keyword(p->tok.kind) ? "keyword" : "token", note);

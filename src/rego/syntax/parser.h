@@ -89,7 +89,7 @@ void parser_exhaust(struct parser *p);
 
 /* Enters a production. Returns false and records an error if the depth limit or
  * the step budget is exhausted. */
-static inline MUST_CHECK bool
+[[nodiscard]] static inline bool
 parser_enter(struct parser *p)
 {
 	if (p->exhausted || p->depth >= PARSE_DEPTH_MAX || p->steps_left == 0) {
@@ -112,7 +112,7 @@ parser_leave(struct parser *p)
 /* Counts one more level of the operator tree, as when `a + b` becomes an
  * operand in `a + b + c`. Returns false and records an error above
  * PARSE_CHAINED_MAX. */
-MUST_CHECK bool parser_chain(struct parser *p);
+[[nodiscard]] bool parser_chain(struct parser *p);
 
 /* Returns the current token's location. */
 static inline struct ast_loc
@@ -250,11 +250,11 @@ struct ast_term *parse_number(struct parser *p);
 struct ast_term *parse_string(struct parser *p);
 /* Decodes the escapes in a string's contents, including \{ if `braces` is set.
  * Returns false for an invalid escape. */
-MUST_CHECK bool parse_escapes(struct parser *p, struct str inner, bool braces, struct str *ret);
+[[nodiscard]] bool parse_escapes(struct parser *p, struct str inner, bool braces, struct str *ret);
 /* Parses a template string and leaves its last token as the current token. */
 struct ast_term *parse_template(struct parser *p);
 /* Appends comma-separated terms to `terms` until `end`. Allows a trailing comma. */
-MUST_CHECK bool parse_term_list(struct parser *p, enum token end, struct term_vec *terms);
+[[nodiscard]] bool parse_term_list(struct parser *p, enum token end, struct term_vec *terms);
 /* Parses the ref operands or call arguments that follow `head`. */
 struct ast_term *parse_ref(struct parser *p, struct ast_term *head, size_t offset);
 
@@ -264,7 +264,7 @@ struct ast_expr *parse_literal(struct parser *p);
 struct ast_expr *parse_single(struct parser *p);
 
 /* Parses any number of `with target as value` modifiers into `expr`. */
-MUST_CHECK bool parse_with(struct parser *p, struct ast_expr *expr);
+[[nodiscard]] bool parse_with(struct parser *p, struct ast_expr *expr);
 /* Returns true if `and` or `or` is enabled as a keyword. */
 bool parser_has_logic(const struct parser *p);
 /* Returns true if the current token is `and` or `or`. */

@@ -31,7 +31,7 @@ static PRINTF_LIKE(2, 3) bool fail(struct runner *r, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	r->status = builtin_fail(r->ctx, "template: template: executing \"template\": %s", text);
 	return false;
@@ -342,12 +342,12 @@ escape_byte(char c, bool html, char scratch[8])
 	if (html)
 		return c == '\0' ? "\xef\xbf\xbd" : at == NULL ? NULL : entities[at - special];
 	if (c == '\\' || c == '\'' || c == '"') {
-		IGNORE_RESULT(snprintf(scratch, 8, "\\%c", c));
+		(void)snprintf(scratch, 8, "\\%c", c);
 		return scratch;
 	}
 	if (at == NULL && c != '=' && (unsigned char)c >= ' ')
 		return NULL;
-	IGNORE_RESULT(snprintf(scratch, 8, "\\u%04X", (unsigned)c));
+	(void)snprintf(scratch, 8, "\\u%04X", (unsigned)c);
 	return scratch;
 }
 
@@ -606,7 +606,7 @@ run_range(struct runner *r, const struct action *a, struct variable over, struct
 
 	if (value_defined(over.v) && !count && over.v.tag != VALUE_ARRAY &&
 	    over.v.tag != VALUE_OBJECT) {
-		IGNORE_RESULT(fail(r, "range can't iterate over that type"));
+		(void)fail(r, "range can't iterate over that type");
 		return FLOW_FAILED;
 	}
 	n = count ? over.v.i : value_defined(over.v) ? over.v.len : 0;
@@ -635,7 +635,7 @@ run_template(struct runner *r, const struct action *a, struct variable dot)
 	enum flow flow;
 
 	if (list == NULL) {
-		IGNORE_RESULT(fail(r, "template \"" STR_FMT "\" not defined", STR_ARG(a->text)));
+		(void)fail(r, "template \"" STR_FMT "\" not defined", STR_ARG(a->text));
 		return FLOW_FAILED;
 	}
 	if (a->pipe != NULL && !evaluate(r, a->pipe, dot, &data))
@@ -693,7 +693,7 @@ run_list(struct runner *r, const struct action_list *list, struct variable dot)
 	size_t i;
 
 	if (++r->depth > TEMPLATE_DEPTH_MAX) {
-		IGNORE_RESULT(fail(r, "exceeded maximum template depth (%d)", TEMPLATE_DEPTH_MAX));
+		(void)fail(r, "exceeded maximum template depth (%d)", TEMPLATE_DEPTH_MAX);
 		return FLOW_FAILED;
 	}
 	for (i = 0; i < list->all.n && flow == FLOW_NEXT; i++)
@@ -709,7 +709,7 @@ template_run(struct builtin_ctx *ctx, const struct template *template, struct va
 	struct runner r = { .ctx = ctx, .template = template, .out = out };
 
 	set_variable(&r, STR(""), from_data(data));
-	IGNORE_RESULT(run_list(&r, &template->main, from_data(data)));
+	(void)run_list(&r, &template->main, from_data(data));
 	return r.status;
 }
 

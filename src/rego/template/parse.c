@@ -24,7 +24,7 @@ static PRINTF_LIKE(2, 3) bool fail(struct parser *p, const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	(void)vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
 	for (i = 0; i < p->at && i < p->text.len; i++)
 		line += p->text.p[i] == '\n';
@@ -531,7 +531,7 @@ read_named(struct parser *p, struct value name)
 	p->depth--;
 	if (ending != ENDING_END)
 		return fail(p, "unexpected EOF");
-	IGNORE_RESULT(map_put(&p->template->named, value_str(name), list));
+	(void)map_put(&p->template->named, value_str(name), list);
 	return true;
 }
 

@@ -17,6 +17,6 @@ tool_dump_ast(const struct rego_source *source, struct buf *out, struct rego_err
 	if (e != OK)
 		return e;
 	ast_sort_module(errors->arena, module);
-	IGNORE_RESULT(ast_dump_json(module, &show, out));
+	(void)ast_dump_json(module, &show, out);
 	return OK;
 }

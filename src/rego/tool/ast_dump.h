@@ -5,5 +5,5 @@
 
 /* Parses the source, including annotations, and appends its AST as compact JSON. Returns
  * ERR_SYNTAX and fills `errors` on failure. */
-MUST_CHECK enum err tool_dump_ast(const struct rego_source *source, struct buf *out,
+[[nodiscard]] enum err tool_dump_ast(const struct rego_source *source, struct buf *out,
     struct rego_errors *errors);

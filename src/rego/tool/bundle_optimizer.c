@@ -95,7 +95,7 @@ try_compile(struct optimizer *o, const struct rego_options *options)
 	return e == OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 find_edits(struct optimizer *o, const struct rego_policy *policy,
     const struct tool_optimize_options *options, struct partial_edits *ret, struct diag *diag)
 {

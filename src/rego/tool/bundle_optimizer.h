@@ -21,5 +21,5 @@ struct tool_optimize_options {
 /* Replaces the texts of the sources with optimized ones, allocated in `arena`.
  * Returns ERR_SYNTAX if the sources do not compile. Returns ERR_REFUSED and
  * sets `diag` if there is no entrypoint or one is undefined. */
-MUST_CHECK enum err tool_optimize(struct arena *arena, struct rego_source *sources, size_t n,
+[[nodiscard]] enum err tool_optimize(struct arena *arena, struct rego_source *sources, size_t n,
     const struct tool_optimize_options *options, struct rego_errors *errors, struct diag *diag);

@@ -21,5 +21,5 @@ bool tool_capabilities_for_release(const char *version, struct buf *out);
 void tool_capabilities_versions(struct buf *out);
 /* Parses a capabilities file and appends it in the format of
  * tool_capabilities(). Fails if the text is not a JSON object. */
-MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text, struct buf *out,
+[[nodiscard]] enum err tool_capabilities_file(struct arena *arena, struct str text, struct buf *out,
     struct diag *diag);

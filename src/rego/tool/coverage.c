@@ -79,7 +79,7 @@ add_range(struct arena *arena, struct cover_ranges *ranges, const struct range *
 	if (map_has(&ranges->seen, key))
 		return;
 	key.p = arena_strndup(arena, key.p, key.len);
-	IGNORE_RESULT(map_put(&ranges->seen, key, ranges));
+	(void)map_put(&ranges->seen, key, ranges);
 	avec_push(arena, &ranges->list, *range);
 }
 
@@ -92,7 +92,7 @@ get_file_ranges(struct cover *cover, struct map *files, const char *file)
 		return ranges;
 	ranges = arena_zalloc(cover->arena, sizeof(*ranges));
 	ranges->file = arena_strdup(cover->arena, file);
-	IGNORE_RESULT(map_put(files, str_from_c(ranges->file), ranges));
+	(void)map_put(files, str_from_c(ranges->file), ranges);
 	return ranges;
 }
 
@@ -277,7 +277,7 @@ add_double(double x, struct buf *out)
 	char text[32];
 
 	for (int digits = 3; digits <= 17; digits++) {
-		IGNORE_RESULT(snprintf(text, sizeof(text), "%.*g", digits, x));
+		(void)snprintf(text, sizeof(text), "%.*g", digits, x);
 		if (strtod(text, NULL) == x)
 			break;
 	}

@@ -31,7 +31,7 @@ void cover_init(struct cover *cover, struct arena *arena);
 void cover_fini(struct cover *cover);
 /* Enables only the plain pass and the named extra passes ("index_excluded",
  * "early_exit"). Returns ERR_INVAL for any other name. */
-MUST_CHECK enum err cover_select_passes(struct cover *cover, const char *const *names, size_t n,
+[[nodiscard]] enum err cover_select_passes(struct cover *cover, const char *const *names, size_t n,
     struct diag *diag);
 
 struct cover_report {

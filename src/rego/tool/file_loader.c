@@ -177,8 +177,8 @@ read_data(struct loader *l, const char *path, struct str text)
 	if (e != OK)
 		add_diag(l->errors, path, &diag);
 	else
-		IGNORE_RESULT(load_add_data(l->arena, path, nest_document(l, doc), l->load,
-		    l->errors));
+		(void)load_add_data(l->arena, path, nest_document(l, doc), l->load,
+		    l->errors);
 }
 
 static void
@@ -328,7 +328,7 @@ list_directory(struct loader *l, const char *path, size_t *ret_n)
 			avec_push(l->arena, &names,
 			    ((struct entry){
 				arena_strdup(l->arena, entry->d_name), entry->d_type }));
-	IGNORE_RESULT(closedir(dir));
+	(void)closedir(dir);
 	if (names.n > 0)
 		qsort(names.items, names.n, sizeof(*names.items), entry_cmp);
 	*ret_n = names.n;

@@ -44,7 +44,7 @@ struct load {
  *
  * A file that cannot be loaded adds an error without a code, and loading
  * continues. Returns ERR_SYNTAX if any error was added. */
-MUST_CHECK enum err load_path(struct arena *arena, const char *path, enum rego_version version,
+[[nodiscard]] enum err load_path(struct arena *arena, const char *path, enum rego_version version,
     struct load *load, struct rego_errors *errors);
 
 /* Sets the compiler options that reject rules whose paths conflict with the
@@ -57,7 +57,7 @@ const char *load_split(const char *path, struct str *ret_prefix);
 
 /* Merges `doc`, which came from `file`, into the loaded data. Returns
  * ERR_SYNTAX if it is not an object or conflicts with earlier data. */
-MUST_CHECK enum err load_add_data(struct arena *arena, const char *file, struct value doc,
+[[nodiscard]] enum err load_add_data(struct arena *arena, const char *file, struct value doc,
     struct load *load, struct rego_errors *errors);
 
 /* Normalizes a path lexically, like Go's path.Clean: removes ".", "a/.." and
@@ -72,8 +72,8 @@ const char *load_errno_text(struct arena *arena, int number);
 const char *load_url_path(struct arena *arena, struct str uri);
 
 /* Parses an input document as JSON, falling back to YAML. */
-MUST_CHECK enum err load_input(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err load_input(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag);
 /* Parses the text as YAML or JSON, depending on the extension of `file`. */
-MUST_CHECK enum err load_value(struct arena *arena, const char *file, struct str text,
+[[nodiscard]] enum err load_value(struct arena *arena, const char *file, struct str text,
     struct value *ret, struct diag *diag);

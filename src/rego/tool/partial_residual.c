@@ -15,7 +15,7 @@
 /* A query is wrapped in a rule for parsing and formatting. */
 #define BODY_BEGIN "package rest\n\nrest if {\n"
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 parse_and_format(struct arena *arena, struct str text, struct buf *out,
     struct ast_module **ret_module, struct rego_errors *errors)
 {
@@ -53,7 +53,7 @@ unwrap(struct arena *arena, struct str text)
 	return buf_move(arena, &out);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_query(struct arena *arena, struct str query, struct residual_parts *ret,
     struct rego_errors *errors)
 {
@@ -77,7 +77,7 @@ read_query(struct arena *arena, struct str query, struct residual_parts *ret,
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_module(struct arena *arena, struct str source, struct residual_parts *ret,
     struct rego_errors *errors)
 {
@@ -88,7 +88,7 @@ read_module(struct arena *arena, struct str source, struct residual_parts *ret,
 	enum err e = parse_and_format(arena, source, &formatted, &module, errors);
 
 	if (e == OK) {
-		IGNORE_RESULT(ast_dump_json(module, &plain, &json));
+		(void)ast_dump_json(module, &plain, &json);
 		part.text = buf_move(arena, &formatted);
 		part.json = buf_move(arena, &json);
 		avec_push(arena, &ret->list, part);
@@ -97,7 +97,7 @@ read_module(struct arena *arena, struct str source, struct residual_parts *ret,
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_refs(struct arena *arena, const char *const *texts, size_t n, const struct ast_list **ret,
     struct rego_errors *errors)
 {
@@ -126,7 +126,7 @@ read_refs(struct arena *arena, const char *const *texts, size_t n, const struct 
 }
 
 /* Compiles the residual. The file names sort the queries after the support modules. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 compile_residual(const struct partial_result *result, struct rego_errors *errors)
 {
 	static const struct rego_options options = { .partial = true };
@@ -267,7 +267,7 @@ erase_residual_types(struct arena *arena, struct partial_result *result)
 	}
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_residual(struct arena *arena, const struct partial_result *result, struct tool_residual *ret,
     struct rego_errors *errors)
 {

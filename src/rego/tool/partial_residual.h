@@ -31,7 +31,7 @@ struct tool_unknowns {
  * Returns ERR_INVAL or ERR_SYNTAX if an unknown is not a ref into input or
  * data, ERR_UNSUPPORTED if the residual cannot be written as Rego, or an error
  * of rego_eval(). Fills `errors` in each case. */
-MUST_CHECK enum err tool_partial_eval(const struct rego_query *query,
+[[nodiscard]] enum err tool_partial_eval(const struct rego_query *query,
     const struct tool_unknowns *options, const struct rego_eval *eval, struct arena *arena,
     struct tool_residual *ret, struct rego_errors *errors);
 

@@ -29,7 +29,7 @@ find_line(struct profile *profile, const struct ast_loc *loc)
 	line = arena_zalloc(profile->arena, sizeof(*line));
 	line->loc = loc;
 	name.p = arena_strndup(profile->arena, name.p, name.len);
-	IGNORE_RESULT(map_put(&profile->lines, name, line));
+	(void)map_put(&profile->lines, name, line);
 	return line;
 }
 

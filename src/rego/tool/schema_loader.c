@@ -103,7 +103,7 @@ read_directory(struct reader *r, const char *path)
 		    !file_is_volume_internal(entry->d_name))
 			e = read_entry(r, path, entry->d_name);
 	}
-	IGNORE_RESULT(closedir(dir));
+	(void)closedir(dir);
 	return e;
 }
 

@@ -16,5 +16,5 @@ struct schemas {
 /* Loads JSON or YAML schemas into `arena`. A single file is the schema of the
  * input. In a directory, the file a/b.json becomes schema.a.b. Returns
  * ERR_SYNTAX and adds an error without a code on failure. */
-MUST_CHECK enum err schemas_read(struct arena *arena, const char *path, struct schemas *ret,
+[[nodiscard]] enum err schemas_read(struct arena *arena, const char *path, struct schemas *ret,
     struct rego_errors *errors);

@@ -37,7 +37,7 @@ struct test_result {
 /* Compiles like rego_compile(), but for testing: rules that share a name become
  * separate tests, and the cases of a parameterized test_x[note] can be
  * enumerated. */
-MUST_CHECK enum err test_compile(const struct rego_source *sources, size_t n,
+[[nodiscard]] enum err test_compile(const struct rego_source *sources, size_t n,
     const struct rego_options *options, struct rego_policy **ret, struct rego_errors *errors);
 
 /* Returns the policy's tests in module order, without duplicates. The list is
@@ -49,7 +49,7 @@ struct test_filter;
 
 /* Compiles a pattern in Go's syntax. Returns ERR_SYNTAX with Go's message if it
  * is invalid. */
-MUST_CHECK enum err test_filter_new(const char *pattern, struct test_filter **ret,
+[[nodiscard]] enum err test_filter_new(const char *pattern, struct test_filter **ret,
     struct diag *diag);
 void test_filter_free(struct test_filter *filter); /* Accepts NULL. */
 /* Returns true if the pattern matches anywhere in `path`. */

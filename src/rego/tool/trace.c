@@ -42,7 +42,7 @@ record_rule_value(struct trace_log *log, const struct trace_event *event)
 	if (event->text.len == 0)
 		return;
 	value = arena_memdup(log->arena, &event->value, sizeof(*value));
-	IGNORE_RESULT(map_put(&log->values, event->text, value));
+	(void)map_put(&log->values, event->text, value);
 }
 
 /* Visitor state for collecting the variables and rules that a node mentions. */
@@ -447,7 +447,7 @@ name_files(struct arena *arena, const struct trace_items *items, struct map *ret
 		widest = MAX(widest, file.len + 1 + (size_t)snprintf(NULL, 0, "%u", loc->row));
 		if (is_in_query(loc) || map_has(ret_names, file))
 			continue;
-		IGNORE_RESULT(map_put(ret_names, file, (void *)loc->file));
+		(void)map_put(ret_names, file, (void *)loc->file);
 		avec_push(arena, &files, loc->file);
 	}
 	if (widest <= LOCATION_WIDTH)
@@ -455,7 +455,7 @@ name_files(struct arena *arena, const struct trace_items *items, struct map *ret
 	names = arena_memdup(arena, files.items, files.n * sizeof(*names));
 	path_shorten(arena, names, files.n, LOCATION_WIDTH, widest);
 	for (size_t i = 0; i < files.n; i++)
-		IGNORE_RESULT(map_put(ret_names, str_from_c(files.items[i]), (void *)names[i]));
+		(void)map_put(ret_names, str_from_c(files.items[i]), (void *)names[i]);
 }
 
 static void
@@ -757,7 +757,7 @@ trace_add_stacks(struct rego_policy *traced, struct str query, const struct rego
 	traced_eval.print = NULL;
 	traced_eval.builtin_errors = builtin_errors != NULL ? &builtin : NULL;
 	if (rego_prepare(traced, query, options, &prepared, &traced_errors) == OK)
-		IGNORE_RESULT(rego_eval(prepared, &traced_eval, arena, &results, &traced_errors));
+		(void)rego_eval(prepared, &traced_eval, arena, &results, &traced_errors);
 	rego_errors_copy_stacks(errors, &traced_errors);
 	if (builtin_errors != NULL)
 		rego_errors_copy_stacks(builtin_errors, &builtin);

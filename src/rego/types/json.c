@@ -190,10 +190,10 @@ struct json_reader {
 	unsigned depth;
 };
 
-static MUST_CHECK enum err read_type(struct json_reader *r, struct value v,
+[[nodiscard]] static enum err read_type(struct json_reader *r, struct value v,
     const struct type **ret);
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 invalid_type(const struct json_reader *r, const char *reason)
 {
 	return err_set(r->diag, ERR_SYNTAX, "invalid type declaration: %s", reason);
@@ -201,7 +201,7 @@ invalid_type(const struct json_reader *r, const char *reason)
 
 /* Decodes the type in field `name`. Leaves `*ret` unchanged if the field is
  * absent or null. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_field(struct json_reader *r, struct value v, const char *name, const struct type **ret)
 {
 	const struct value *field = value_object_get_c(v, name);
@@ -209,7 +209,7 @@ read_field(struct json_reader *r, struct value v, const char *name, const struct
 	return field == NULL || field->tag == VALUE_NULL ? OK : read_type(r, *field, ret);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_list(struct json_reader *r, struct value v, const char *name, struct type_list *ret)
 {
 	const struct value *field = value_object_get_c(v, name);
@@ -228,7 +228,7 @@ read_list(struct json_reader *r, struct value v, const char *name, struct type_l
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_props(struct json_reader *r, struct value list, struct type_prop **ret)
 {
 	struct type_prop *props = arena_array(r->arena, list.len, sizeof(*props));
@@ -248,7 +248,7 @@ read_props(struct json_reader *r, struct value list, struct type_prop **ret)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_object(struct json_reader *r, struct value v, const struct type **ret)
 {
 	const struct value *fixed = value_object_get_c(v, "static");
@@ -274,7 +274,7 @@ read_object(struct json_reader *r, struct value v, const struct type **ret)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_function(struct json_reader *r, struct value v, const struct type **ret)
 {
 	struct type_arg *args, result = { 0 };
@@ -298,7 +298,7 @@ read_function(struct json_reader *r, struct value v, const struct type **ret)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_union(struct json_reader *r, struct value v, const struct type **ret)
 {
 	const struct type *all = NULL;
@@ -311,7 +311,7 @@ read_union(struct json_reader *r, struct value v, const struct type **ret)
 	return e;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_named(struct json_reader *r, struct str name, struct value v, const struct type **ret)
 {
 	static const struct {
@@ -349,7 +349,7 @@ read_named(struct json_reader *r, struct str name, struct value v, const struct 
 }
 
 /* TYPE_DEPTH_MAX bounds the recursion. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_type(struct json_reader *r, struct value v, const struct type **ret)
 {
 	const struct value *name = value_object_get_c(v, "type");

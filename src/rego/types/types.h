@@ -175,7 +175,7 @@ void type_print_call(const struct type *const *have, size_t n, const struct type
 
 /* Decodes a type and ignores argument names. Returns ERR_SYNTAX if it is
  * invalid and ERR_LIMIT if it is nested too deeply. */
-MUST_CHECK enum err type_from_json(struct arena *arena, struct value v, const struct type **ret,
+[[nodiscard]] enum err type_from_json(struct arena *arena, struct value v, const struct type **ret,
     struct diag *diag);
 /* Appends the type as JSON. */
 void type_to_json(const struct type *t, struct buf *out);

@@ -132,7 +132,7 @@ conflicts_list(struct vm *vm, struct frame *frame)
 	vm->ctx.print = NULL; /* The first run has already printed. */
 	frame->conflicts = &conflicts;
 	frame_reset(frame, NULL);
-	IGNORE_RESULT(vm_exec(vm, frame, frame->func->body));
+	(void)vm_exec(vm, frame, frame->func->body);
 	vm->failure = ERR_EVAL;
 	errors->list.n = n_errors; /* Errors from the rerun are not the cause. */
 	if (conflicts.n < 2)

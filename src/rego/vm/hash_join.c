@@ -276,7 +276,7 @@ join_prepare(struct vm *vm, const struct ir_func *func, const struct ir_stmt *sc
 	    source->len < VM_JOIN_MIN)
 		return vm->failure == OK;
 	/* The first lookup only creates the slot. */
-	IGNORE_RESULT(find_index(vm, joins, &frame, scan->join));
+	(void)find_index(vm, joins, &frame, scan->join);
 	index = find_index(vm, joins, &frame, scan->join);
 	return index == NULL || build_index(vm, &frame, scan, *source, joins->arena, index);
 }

@@ -301,7 +301,7 @@ bool vm_check_result(struct vm *vm, struct value v);
 bool vm_charge_compare(struct vm *vm, struct value a, struct value b);
 
 /* Runs `job` in a new evaluation instead of a query. Fails like vm_run(). */
-MUST_CHECK enum err vm_run_job(const struct ir_program *program, const struct rego_eval *eval,
+[[nodiscard]] enum err vm_run_job(const struct ir_program *program, const struct rego_eval *eval,
     struct arena *arena, struct rego_errors *errors, bool (*job)(struct vm *vm, void *arg),
     void *arg);
 

@@ -47,7 +47,7 @@ attempt(struct precomputer *m, const struct ir_stmt *scan)
 		return;
 	m->scan = scan;
 	m->eval.limits.fuel = MIN(PRECOMPUTE_FUEL - m->used, PRECOMPUTE_FUEL / 2);
-	IGNORE_RESULT(vm_run_job(m->program, &m->eval, m->scratch, &errors, compute, m));
+	(void)vm_run_job(m->program, &m->eval, m->scratch, &errors, compute, m);
 	arena_reset(m->scratch);
 }
 

@@ -312,15 +312,15 @@ run(struct vm *vm, const struct ir_func *query)
 		vm->expr = NULL;
 		vm->expr_loc = NULL;
 		vm->traced_calls = NULL;
-		IGNORE_RESULT(!vm_enter(vm, query, NULL, &ignored));
+		(void)vm_enter(vm, query, NULL, &ignored);
 	} else if (vm->eval->precomputed != NULL && (known = vm_cached_rule(vm, rule)) != NULL) {
 		vm->value = *known;
-		IGNORE_RESULT(!vm_check_result(vm, vm->value));
+		(void)vm_check_result(vm, vm->value);
 	} else if (vm->may_reevaluate && vm->depth_limit > CODE_INLINE_DEPTH &&
 		    rule->code->inlined->n_locals <= VM_STACK_FIRST ?
 		enter_first(vm, rule) :
 		vm_enter(vm, rule, NULL, &vm->value)) {
-		IGNORE_RESULT(!vm_check_result(vm, vm->value));
+		(void)vm_check_result(vm, vm->value);
 	}
 	return vm_end(vm);
 }
@@ -366,6 +366,6 @@ vm_run_job(const struct ir_program *program, const struct rego_eval *eval, struc
 	vm.errors = errors;
 	vm.rows = NULL;
 	vm_begin(&vm, first);
-	IGNORE_RESULT(!job(&vm, arg));
+	(void)job(&vm, arg);
 	return vm_end(&vm);
 }

@@ -29,11 +29,11 @@ struct rego_precomputed *precomputed_new(const struct ir_program *program, struc
 /* Runs `query`, which was planned against `program`. Allocates in `arena` and
  * sets its budget from the limits. Returns ERR_EVAL, ERR_LIMIT or ERR_CANCELLED
  * and appends one error on failure. */
-MUST_CHECK enum err vm_run(const struct ir_program *program, const struct ir_func *query,
+[[nodiscard]] enum err vm_run(const struct ir_program *program, const struct ir_func *query,
     const struct rego_eval *eval, struct arena *arena, struct vm_rows *ret,
     struct rego_errors *errors);
 /* Runs a query like vm_run(), but returns only the first value of its first
  * row, or VALUE_UNDEF. */
-MUST_CHECK enum err vm_run_value(const struct ir_program *program, const struct ir_func *query,
+[[nodiscard]] enum err vm_run_value(const struct ir_program *program, const struct ir_func *query,
     const struct rego_eval *eval, struct arena *arena, struct value *ret,
     struct rego_errors *errors);

@@ -7,7 +7,7 @@
 void history_compress(struct str bytes, struct buf *out);
 /* Decompresses a frame, appending exactly `size` bytes. Returns ERR_CORRUPT on
  * failure. */
-MUST_CHECK enum err history_decompress(struct str compressed, size_t size, struct buf *out,
+[[nodiscard]] enum err history_decompress(struct str compressed, size_t size, struct buf *out,
     struct diag *diag);
 
 /* Appends `bytes` as a zstd frame that may refer to `previous`. It is faster, and compresses

@@ -25,14 +25,14 @@ void
 history_path(const struct history *history, uint64_t number, bool compressed,
     char path[HISTORY_PATH_MAX])
 {
-	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/%llu%s", history->dir,
-	    (unsigned long long)number, compressed ? ".pack" : ""));
+	(void)snprintf(path, HISTORY_PATH_MAX, "%s/%llu%s", history->dir,
+	    (unsigned long long)number, compressed ? ".pack" : "");
 }
 
 void
 history_blob_path(const struct history *history, const char *digest, char path[HISTORY_PATH_MAX])
 {
-	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir, digest));
+	(void)snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir, digest);
 }
 
 static void
@@ -111,7 +111,7 @@ open_segment(struct history *history, uint64_t number, bool compressed)
 		return;
 	}
 	history->damaged += e != OK || segment->records != 0;
-	IGNORE_RESULT(unlink(path));
+	(void)unlink(path);
 	segment_free(segment);
 }
 
@@ -156,7 +156,7 @@ open_segments(struct history *history)
 			continue;
 		}
 		history_path(history, number, false, path);
-		IGNORE_RESULT(unlink(path));
+		(void)unlink(path);
 	}
 	if (dir != NULL)
 		closedir(dir);
@@ -172,8 +172,8 @@ blob_register(struct history *history, const char *digest, uint64_t bytes)
 
 	if (blob == NULL) {
 		blob = mem_zalloc(sizeof(*blob));
-		IGNORE_RESULT(snprintf(blob->digest, sizeof(blob->digest), "%s", digest));
-		IGNORE_RESULT(map_put(&history->blobs, str_from_c(blob->digest), blob));
+		(void)snprintf(blob->digest, sizeof(blob->digest), "%s", digest);
+		(void)map_put(&history->blobs, str_from_c(blob->digest), blob);
 	}
 	blob->bytes = bytes;
 	blob->fresh = true;
@@ -237,7 +237,7 @@ history_close(struct history *history)
 
 	if (history == NULL)
 		return;
-	IGNORE_RESULT(history_write(history, NULL));
+	(void)history_write(history, NULL);
 	if (history->fd >= 0)
 		close(history->fd);
 	for (size_t i = 0; i < history->segments.n; i++)
@@ -299,7 +299,7 @@ history_add(struct history *history, const struct history_record *record)
 	}
 	buffer_record(history, *record);
 	if (history->buffer.len >= BATCH_BYTES)
-		IGNORE_RESULT(history_write(history, NULL));
+		(void)history_write(history, NULL);
 }
 
 struct history_record
@@ -339,7 +339,7 @@ write_batch(struct history *history, struct history_segment *segment, struct str
 	if (e != OK)
 		IGNORE_RESULT(ftruncate(history->fd, (off_t)segment->bytes));
 	if (e != OK && segment->records == 0) {
-		IGNORE_RESULT(unlink(path));
+		(void)unlink(path);
 		close(history->fd);
 		history->fd = -1;
 	}
@@ -470,8 +470,8 @@ history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE])
 		for (size_t k = 0; !found && (e = map_next(names, &k)) != NULL;) {
 			found = !map_has(&history->blobs, e->key);
 			if (found)
-				IGNORE_RESULT(snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
-				    STR_ARG(e->key)));
+				(void)snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
+				    STR_ARG(e->key));
 		}
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
@@ -530,7 +530,7 @@ history_get_blob(struct history *history, struct str digest, struct buf *ret, st
 	if (hex_decode(digest, bytes, sizeof(bytes)) != OK)
 		return err_set(diag, ERR_INVAL, "invalid digest: " STR_FMT,
 		    (int)MIN(digest.len, (size_t)SHA256_HEX_SIZE), digest.p);
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
+	(void)snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest));
 	history_blob_path(history, name, path);
 	e = file_read(path, HISTORY_BLOB_MAX, &file, diag);
 	reader = decoder_from_bytes(buf_str(&file));

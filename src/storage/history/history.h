@@ -81,7 +81,7 @@ struct history_options {
 
 /* Opens the history in `dir`, creating it if needed. Unreadable segments are
  * deleted. */
-MUST_CHECK enum err history_open(const char *dir, const struct history_options *options,
+[[nodiscard]] enum err history_open(const char *dir, const struct history_options *options,
     struct history **ret, struct diag *diag);
 /* Flushes and closes the history, which must have no readers. Accepts NULL. */
 void history_close(struct history *history);
@@ -93,14 +93,14 @@ void history_close(struct history *history);
 void history_add(struct history *history, const struct history_record *record);
 /* Writes the buffered records. On failure they are lost, and a gap record
  * precedes the next one. */
-MUST_CHECK enum err history_write(struct history *history, struct diag *diag);
+[[nodiscard]] enum err history_write(struct history *history, struct diag *diag);
 /* Returns the latest record without its strings. Its number is 0 if there is none. */
 struct history_record history_last(const struct history *history);
 
 /* Maintenance, on a worker thread */
 
 /* Compresses finished segments and enforces the retention limits. */
-MUST_CHECK enum err history_compact(struct history *history, int64_t now_ns, struct diag *diag);
+[[nodiscard]] enum err history_compact(struct history *history, int64_t now_ns, struct diag *diag);
 /* Deletes the oldest segments and their blobs to free `bytes` of disk space, but keeps
  * at least `keep_bytes` of segments. Returns the bytes freed. Thread-safe. */
 uint64_t history_reclaim(struct history *history, uint64_t bytes, uint64_t keep_bytes);
@@ -113,7 +113,7 @@ bool history_has_blob(struct history *history, const char *digest);
 /* Stores a blob. Empty `bytes` mark it as unavailable, so that it is not
  * requested again. An unreferenced blob survives one history_compact(), as do
  * all blobs after history_open(). */
-MUST_CHECK enum err history_put_blob(struct history *history, const char *digest, struct str bytes,
+[[nodiscard]] enum err history_put_blob(struct history *history, const char *digest, struct str bytes,
     struct diag *diag);
 
 /* Reading */
@@ -146,7 +146,7 @@ bool history_next(struct history_reader *reader, struct history_record *ret);
 void history_reader_free(struct history_reader *reader);
 
 /* Appends a blob to `ret`. Returns ERR_NOTFOUND if it is not stored. */
-MUST_CHECK enum err history_get_blob(struct history *history, struct str digest, struct buf *ret,
+[[nodiscard]] enum err history_get_blob(struct history *history, struct str digest, struct buf *ret,
     struct diag *diag);
 
 /* Returns statistics of the history. */

@@ -100,11 +100,11 @@ size_t segment_scan(struct str file, struct loaded_segment *ret);
 void segment_compress(const struct history_segment *segment, struct loaded_segment *loaded,
     struct buf *ret_file);
 /* Reads the summary of a compressed segment. Returns ERR_CORRUPT on failure. */
-MUST_CHECK enum err segment_read_summary(struct str file, struct history_segment *ret,
+[[nodiscard]] enum err segment_read_summary(struct str file, struct history_segment *ret,
     struct diag *diag);
 /* Decompresses the frames that may match `query` and sorts their records by
  * number. Returns ERR_CORRUPT on failure. */
-MUST_CHECK enum err segment_decompress(struct str file, const struct history_query *query,
+[[nodiscard]] enum err segment_decompress(struct str file, const struct history_query *query,
     struct loaded_segment *ret, struct diag *diag);
 
 /* History (history.c) */

@@ -86,7 +86,7 @@ load(struct history_reader *reader, uint64_t number)
 		if (file_read(path, SEGMENT_BYTES_MAX, &file, &diag) != OK)
 			continue;
 		if (!compressed) {
-			IGNORE_RESULT(segment_scan(buf_str(&file), &reader->loaded));
+			(void)segment_scan(buf_str(&file), &reader->loaded);
 			break;
 		}
 		if (segment_decompress(buf_str(&file), &reader->query, &reader->loaded, &diag) !=

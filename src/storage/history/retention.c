@@ -53,7 +53,7 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 	history_path(history, number, true, compressed_path);
 	e = file_read(path, SEGMENT_BYTES_MAX, &file, diag);
 	if (e == OK) {
-		IGNORE_RESULT(segment_scan(buf_str(&file), &loaded));
+		(void)segment_scan(buf_str(&file), &loaded);
 		buf_clear(&file);
 		for (size_t i = 0; i < loaded.records.n; i++)
 			segment_add_record(&all, &loaded.records.items[i]);
@@ -72,7 +72,7 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	if (e == OK)
-		IGNORE_RESULT(unlink(path));
+		(void)unlink(path);
 	segment_fini(&all);
 	loaded_fini(&loaded);
 	buf_fini(&file);
@@ -99,7 +99,7 @@ drop_oldest(struct history *history)
 	char path[HISTORY_PATH_MAX];
 
 	history_path(history, segment->first.number, segment->compressed, path);
-	IGNORE_RESULT(unlink(path));
+	(void)unlink(path);
 	segment_fini(segment);
 	mem_free(segment);
 	history->segments.n--;
@@ -126,7 +126,7 @@ delete_blob(struct history *history, struct history_blob *blob)
 
 	history_blob_path(history, blob->digest, path);
 	if (blob->bytes != 0)
-		IGNORE_RESULT(unlink(path));
+		(void)unlink(path);
 	blob->bytes = 0;
 }
 
@@ -147,7 +147,7 @@ gc_blobs(struct history *history, uint64_t max_bytes)
 			if (fresh)
 				continue;
 			delete_blob(history, blob);
-			IGNORE_RESULT(map_delete(&history->blobs, e->key));
+			(void)map_delete(&history->blobs, e->key);
 			mem_free(blob);
 			continue;
 		}
@@ -222,7 +222,7 @@ drop_oldest_blobs(struct history *history)
 			continue;
 		freed += blob->bytes;
 		delete_blob(history, blob);
-		IGNORE_RESULT(map_delete(&history->blobs, e->key));
+		(void)map_delete(&history->blobs, e->key);
 		mem_free(blob);
 	}
 	return freed;

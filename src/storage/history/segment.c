@@ -49,9 +49,9 @@ add_reference(struct history_segment *segment, struct str name, bool is_unread_l
 	    map_has(&segment->blobs, name))
 		return;
 	name = str_from(mem_memdup0(name.p, name.len), name.len);
-	IGNORE_RESULT(map_put(&segment->blobs, name, segment));
+	(void)map_put(&segment->blobs, name, segment);
 	if (is_unread_list)
-		IGNORE_RESULT(map_put(&segment->unread_lists, name, segment));
+		(void)map_put(&segment->unread_lists, name, segment);
 }
 
 static void

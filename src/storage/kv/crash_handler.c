@@ -33,15 +33,15 @@ crash_handler_install(const char *fmt, ...)
 	va_list ap;
 
 	va_start(ap, fmt);
-	IGNORE_RESULT(vsnprintf(message, sizeof(message), fmt, ap));
+	(void)vsnprintf(message, sizeof(message), fmt, ap);
 	va_end(ap);
 	for (size_t i = 0; i < ARRAY_LEN(signals); i++)
-		IGNORE_RESULT(sigaction(signals[i], &action, &previous[i]));
+		(void)sigaction(signals[i], &action, &previous[i]);
 }
 
 void
 crash_handler_remove(void)
 {
 	for (size_t i = 0; i < ARRAY_LEN(signals); i++)
-		IGNORE_RESULT(sigaction(signals[i], &previous[i], NULL));
+		(void)sigaction(signals[i], &previous[i], NULL);
 }

@@ -344,7 +344,7 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 		e = swap_files(store, diag);
 		views_resume(store);
 	} else {
-		IGNORE_RESULT(file_remove_tree(store->next, NULL));
+		(void)file_remove_tree(store->next, NULL);
 	}
 	progress_set(store, (struct store_progress){ STORE_JOB_NONE });
 	return e;

@@ -68,7 +68,7 @@ enum err store_read_failed(const struct store *store, enum store_table table, in
     struct diag *diag);
 
 /* Opens the environment at `path` and creates any missing tables. */
-MUST_CHECK enum err env_open(const char *path, const struct store_options *options,
+[[nodiscard]] enum err env_open(const char *path, const struct store_options *options,
     struct store_env *ret_env, struct diag *diag);
 
 /* Records the progress for store_progress(). */
@@ -78,11 +78,11 @@ void progress_set(struct store *store, struct store_progress progress);
 void store_extend_file(struct store *store);
 
 /* Makes the last commit durable, unless `options` has `no_sync`. */
-MUST_CHECK enum err env_sync(const struct store_env *env, const struct store_options *options,
+[[nodiscard]] enum err env_sync(const struct store_env *env, const struct store_options *options,
     struct diag *diag);
 
 /* Makes the closed and synced environment in `store->next` the database, atomically and durably. */
-MUST_CHECK enum err env_adopt_next(const struct store *store, struct diag *diag);
+[[nodiscard]] enum err env_adopt_next(const struct store *store, struct diag *diag);
 
 /* Closes the environment if it is open. */
 void env_close(struct store_env *env);
@@ -96,14 +96,14 @@ void views_resume(struct store *store);
 /* Appends the encoded stamp to `out`. */
 void stamp_encode(const struct store_stamp *stamp, struct buf *out);
 /* Decodes a stamp. Returns ERR_VERSION or ERR_CORRUPT. */
-MUST_CHECK enum err stamp_decode(struct str bytes, struct store_stamp *ret_stamp,
+[[nodiscard]] enum err stamp_decode(struct str bytes, struct store_stamp *ret_stamp,
     struct diag *diag);
 /* Stores the stamp in the table `meta`. */
-MUST_CHECK enum err stamp_write(MDB_txn *txn, const struct store_env *env,
+[[nodiscard]] enum err stamp_write(MDB_txn *txn, const struct store_env *env,
     const struct store_stamp *stamp, struct diag *diag);
 
 /* Periodically defragments the free list. Call it just before a commit. */
-MUST_CHECK enum err freelist_defragment(struct store_txn *txn, struct diag *diag);
+[[nodiscard]] enum err freelist_defragment(struct store_txn *txn, struct diag *diag);
 
 /* Adds a row to the stamp's hash, row count and size. */
 void stamp_add(struct store_stamp *stamp, enum store_table table, struct str key, struct str value,

@@ -15,7 +15,6 @@
  * server must exit. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"
@@ -97,14 +96,14 @@ struct store_options {
  * interrupted restore. Returns ERR_EXISTS if it is already open in any process,
  * ERR_VERSION for an unsupported schema, and ERR_IO if the map cannot be
  * allocated. */
-MUST_CHECK enum err store_open(const char *dir, const struct store_options *options,
+[[nodiscard]] enum err store_open(const char *dir, const struct store_options *options,
     struct store **ret_store, struct diag *diag);
 /* Closes the store, which must have no open views or transactions. Accepts NULL. */
 void store_close(struct store *store);
 
 /* Renames the database file of the store in `dir` to "damaged.mdb", so that the next
  * store_open() starts empty. An open store keeps using the old file. Any thread may call it. */
-MUST_CHECK enum err store_set_aside(const char *dir, struct diag *diag);
+[[nodiscard]] enum err store_set_aside(const char *dir, struct diag *diag);
 
 struct store_stamp {
 	uint64_t index, term; /* of the last applied entry; 0, 0 = none */
@@ -153,17 +152,17 @@ uint64_t store_row_size(size_t key_len, size_t value_len);
 /* Transactions */
 
 /* Begins a write transaction, which this thread must also end. */
-MUST_CHECK enum err store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag);
+[[nodiscard]] enum err store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag);
 /* Commits the writes with `index` and `term`, and frees the transaction even on
  * failure. New views see the commit at once, but a power failure can undo it as
  * a whole until store_sync() or the next commit. */
-MUST_CHECK enum err store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
+[[nodiscard]] enum err store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
     struct diag *diag);
 /* Makes the last commit durable. Call it on the writer thread, between transactions. */
-MUST_CHECK enum err store_sync(struct store *store, struct diag *diag);
+[[nodiscard]] enum err store_sync(struct store *store, struct diag *diag);
 /* Opens a read view, waiting during a restore. Returns ERR_BUSY if
  * STORE_VIEWS_MAX are open. */
-MUST_CHECK enum err store_view(struct store *store, struct store_txn **ret_view, struct diag *diag);
+[[nodiscard]] enum err store_view(struct store *store, struct store_txn **ret_view, struct diag *diag);
 /* Aborts a write transaction or closes a view. Accepts NULL. */
 void store_abort(struct store_txn *txn);
 
@@ -177,16 +176,16 @@ void store_state_hash(const struct store_txn *txn, unsigned char out[SHA256_SIZE
 
 /* Gets a value, which is valid until the next write or the end of the
  * transaction. Returns ERR_NOTFOUND if it is absent. */
-MUST_CHECK enum err store_get(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err store_get(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct str *ret_value, struct diag *diag);
 /* Inserts or replaces a row in any table except STORE_META. */
-MUST_CHECK enum err store_put(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err store_put(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct str value, struct diag *diag);
 /* Deletes a row, or returns ERR_NOTFOUND. */
-MUST_CHECK enum err store_delete(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err store_delete(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct diag *diag);
 /* Gets the number of rows in a table. */
-MUST_CHECK enum err store_count(struct store_txn *txn, enum store_table table, uint64_t *ret_rows,
+[[nodiscard]] enum err store_count(struct store_txn *txn, enum store_table table, uint64_t *ret_rows,
     struct diag *diag);
 
 /* Cursors */
@@ -196,11 +195,11 @@ struct store_cursor;
 /* Opens a scan of the keys with `prefix` (NULL = all): forward from the first
  * key >= `from`, or backward from the last key < `from` (NULL = from the end).
  * Close it before writing or ending the transaction. */
-MUST_CHECK enum err store_cursor_open(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err store_cursor_open(struct store_txn *txn, enum store_table table,
     const struct store_key *prefix, const struct store_key *from, bool backward,
     struct store_cursor **ret_cursor, struct diag *diag);
 /* Gets the next row, or returns ERR_NOTFOUND at the end. */
-MUST_CHECK enum err store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
+[[nodiscard]] enum err store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
     struct str *ret_value, struct diag *diag);
 
 /* Closes the cursor. Accepts NULL. */
@@ -210,22 +209,22 @@ void store_cursor_close(struct store_cursor *cursor);
 
 /* Recomputes the hash, row count and size from all rows. Returns ERR_CORRUPT if
  * they differ from the stamp. */
-MUST_CHECK enum err store_verify(struct store_txn *txn, struct diag *diag);
+[[nodiscard]] enum err store_verify(struct store_txn *txn, struct diag *diag);
 
 /* Appends a logical dump of all tables to `out`. Equal states give identical bytes. */
-MUST_CHECK enum err store_dump(struct store_txn *txn, struct buf *out, struct diag *diag);
+[[nodiscard]] enum err store_dump(struct store_txn *txn, struct buf *out, struct diag *diag);
 
 /* Verifies a dump's rows against its stamp, like store_verify() but without
  * holding a view. */
-MUST_CHECK enum err store_dump_check(struct str dump, struct diag *diag);
+[[nodiscard]] enum err store_dump_check(struct str dump, struct diag *diag);
 
 /* Reads a dump's stamp without verifying the dump. Returns ERR_CORRUPT or
  * ERR_VERSION. */
-MUST_CHECK enum err store_dump_stamp(struct str dump, struct store_stamp *ret_stamp,
+[[nodiscard]] enum err store_dump_stamp(struct str dump, struct store_stamp *ret_stamp,
     struct diag *diag);
 
 /* Atomically replaces all rows with a verified dump, by building a second
  * environment and renaming it. The disk needs room for the dump's rows. Waits for
  * views to close; no write transaction may be open. On ERR_CORRUPT or
  * ERR_VERSION the old state stays in use. After ERR_IO, views may fail. */
-MUST_CHECK enum err store_restore(struct store *store, struct str dump, struct diag *diag);
+[[nodiscard]] enum err store_restore(struct store *store, struct str dump, struct diag *diag);

@@ -428,7 +428,7 @@ applier_view_free(struct applier_view *view)
 	if (view == NULL)
 		return;
 	if (!view->dumped)
-		IGNORE_RESULT(applier_dump(view, &bytes, NULL));
+		(void)applier_dump(view, &bytes, NULL);
 	buf_fini(&bytes);
 	pthread_cond_destroy(&view->opened);
 	pthread_mutex_destroy(&view->lock);

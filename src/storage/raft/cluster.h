@@ -11,7 +11,6 @@
  *   -> apply (apply thread) -> done -> on_applied */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -48,10 +47,10 @@ struct cluster_peer {
 /* Bootstraps `dir` as member `id` (`regentd init`). `peers` includes this
  * member and must be identical on all members; with `name`, it determines the
  * cluster id. Returns ERR_EXISTS if `dir` is already initialized. */
-MUST_CHECK enum err cluster_init(const char *dir, uint64_t id, const char *name,
+[[nodiscard]] enum err cluster_init(const char *dir, uint64_t id, const char *name,
     const struct cluster_peer peers[], size_t n_peers, struct diag *diag);
 /* Validates the arguments as cluster_init() does. */
-MUST_CHECK enum err cluster_check_peers(uint64_t id, const char *name,
+[[nodiscard]] enum err cluster_check_peers(uint64_t id, const char *name,
     const struct cluster_peer peers[], size_t n_peers, struct diag *diag);
 /* Returns true if `dir` is initialized. An uninitialized member never votes. */
 bool cluster_is_initialized(const char *dir);
@@ -59,7 +58,7 @@ bool cluster_is_initialized(const char *dir);
  * after catching up. Its files and the owner's `state` (a name in `dir`) move
  * to `dir`/before. No process may be using `dir`. It can be repeated after a
  * crash. Returns ERR_REFUSED in a single-member cluster. */
-MUST_CHECK enum err cluster_rejoin(const char *dir, uint64_t id, const char *name,
+[[nodiscard]] enum err cluster_rejoin(const char *dir, uint64_t id, const char *name,
     const struct cluster_peer peers[], size_t n_peers, const char *state, struct diag *diag);
 /* Returns true if cluster_rejoin() or cluster_join() has moved a member's files aside. */
 bool cluster_has_previous_data(const char *dir);
@@ -71,10 +70,10 @@ bool cluster_must_rejoin(const char *dir);
  * From its next start the member is the only voter, and returning peers must
  * resynchronize. Returns ERR_REFUSED if it has no peers or is itself
  * resynchronizing. */
-MUST_CHECK enum err cluster_force_recovery(const char *dir, struct diag *diag);
+[[nodiscard]] enum err cluster_force_recovery(const char *dir, struct diag *diag);
 /* Prepares `dir` for joining a running cluster through cluster_add(). The files
  * of a removed member are moved aside, as by cluster_rejoin(). */
-MUST_CHECK enum err cluster_join(const char *dir, uint64_t id, const char *state,
+[[nodiscard]] enum err cluster_join(const char *dir, uint64_t id, const char *state,
     struct diag *diag);
 
 /* Results of applying an entry, defined by the owner. */
@@ -183,7 +182,7 @@ struct cluster_options {
  * uninitialized or removed, and ERR_CORRUPT if acknowledged data is damaged.
  * After an error the process must exit, because libraft handles stay on the
  * loop. */
-MUST_CHECK enum err cluster_start(uv_loop_t *loop, const struct cluster_options *options,
+[[nodiscard]] enum err cluster_start(uv_loop_t *loop, const struct cluster_options *options,
     const struct cluster_ops *ops, void *data, struct cluster **ret_cluster, struct diag *diag);
 /* Transfers leadership, if possible, before a shutdown. Calls `done` when
  * finished, within three seconds. */
@@ -194,11 +193,11 @@ void cluster_quiesce(struct cluster *cluster, net_fn *on_quiesced, void *data);
 
 /* Queues a copy of a command. Returns ERR_NOTLEADER, or ERR_BUSY if the queue
  * is full. `done` is called exactly once after OK, and otherwise not at all. */
-MUST_CHECK enum err cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
+[[nodiscard]] enum err cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
     cluster_done_fn *done, void *data);
 /* Confirms the leadership for a linearizable read (ReadIndex), and calls `done`. It does not wait
  * for the apply thread. Fails like cluster_propose(). */
-MUST_CHECK enum err cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data);
+[[nodiscard]] enum err cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data);
 
 /* Returns true if this member is the leader and has applied its term's no-op. */
 bool cluster_is_leader(const struct cluster *cluster);
@@ -213,7 +212,7 @@ uint64_t cluster_term(const struct cluster *cluster);
  * ERR_NOTFOUND for an unknown id, ERR_CLOSED without a connection, ERR_BUSY or
  * ERR_LIMIT, and then does not call `done`. `done` gets ERR_TIMEOUT, meaning an
  * unknown outcome, on a timeout or disconnect, or when a silent leader is replaced. */
-MUST_CHECK enum err cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
+[[nodiscard]] enum err cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
     size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data);
 /* Sends the response, if the requester is still connected, and frees `reply`. */
 void cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len);
@@ -226,19 +225,19 @@ typedef void cluster_changed_fn(enum err e, void *data);
 /* Adds a member, which is promoted to learner and voter automatically. Returns
  * ERR_BUSY during another change, or an error from membership_rules.h. `done`
  * is called only after OK. */
-MUST_CHECK enum err cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
+[[nodiscard]] enum err cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
     cluster_changed_fn *done, void *data, struct diag *diag);
 /* Removes another member. To remove the leader, transfer leadership first. */
-MUST_CHECK enum err cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+[[nodiscard]] enum err cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
     void *data, struct diag *diag);
 /* Returns the seconds since this process last transferred leadership, or -1 if never. */
 int64_t cluster_transferred_s(const struct cluster *cluster);
 /* Transfers leadership to `id`, or to the best candidate if it is 0. `done`
  * gets ERR_TIMEOUT if no other member takes over. It works while this member's disk is stalled. */
-MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+[[nodiscard]] enum err cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
     void *data, struct diag *diag);
 /* Like cluster_force_recovery(), for a running member, which must then be restarted. */
-MUST_CHECK enum err cluster_force_recovery_online(struct cluster *cluster, struct diag *diag);
+[[nodiscard]] enum err cluster_force_recovery_online(struct cluster *cluster, struct diag *diag);
 
 /* Returns true from a forced recovery until the log records it. A command that is
  * proposed when this member becomes the leader is committed before that. */
@@ -301,9 +300,9 @@ int64_t cluster_staleness_ms(struct cluster *cluster);
 /* Validates the addresses and the directory's identity as cluster_init() and
  * cluster_start() do, without locking or writing. The directory may be NULL or
  * uninitialized. Stores the address that the member would listen on. */
-MUST_CHECK enum err cluster_check_options(const struct cluster_options *options, const char *name,
+[[nodiscard]] enum err cluster_check_options(const struct cluster_options *options, const char *name,
     struct net_address *ret_listen, struct diag *diag);
 
 /* Returns ERR_UNSUPPORTED if the loaded libraft reports another release than the one whose
  * private state this program reads. */
-MUST_CHECK enum err cluster_check_libraft(struct diag *diag);
+[[nodiscard]] enum err cluster_check_libraft(struct diag *diag);

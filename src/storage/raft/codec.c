@@ -124,7 +124,7 @@ get_append_entries(struct cursor *cursor, struct raft_append_entries *append)
 		    entry->buf.len > CODEC_ENTRY_MAX || size > data.left)
 			cursor->bad = true;
 	}
-	IGNORE_RESULT(consume(cursor, size));
+	(void)consume(cursor, size);
 }
 
 static void

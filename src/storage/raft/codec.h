@@ -22,7 +22,7 @@ void codec_write(const struct raft_message *message, size_t max, struct buf *buf
  * codec_free() or libraft. For InstallSnapshot, takes ownership of the snapshot
  * in `data` on success. Returns ERR_INVAL if the message is malformed or has
  * entries that libraft could not store. */
-MUST_CHECK enum err codec_read(const unsigned char *bytes, size_t len, struct buf *data,
+[[nodiscard]] enum err codec_read(const unsigned char *bytes, size_t len, struct buf *data,
     struct raft_message *ret_message, struct diag *diag);
 /* Returns true if the message's terms and indexes are plausible for a member in
  * `term`. Terms are persistent and only increase, so accepting one near the

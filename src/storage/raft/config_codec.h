@@ -3,7 +3,6 @@
 #pragma once
 
 #include <raft.h>
-#include <stdbool.h>
 
 #include "base/base.h"
 

@@ -151,7 +151,7 @@ size_t member_list_decode(const unsigned char *bytes, size_t len,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n);
 
 /* Sends one frame: the header, `head`, and `body`. */
-MUST_CHECK enum err conn_send(struct conn *conn, enum frame_kind kind, unsigned flags,
+[[nodiscard]] enum err conn_send(struct conn *conn, enum frame_kind kind, unsigned flags,
     struct str head, struct str body);
 /* Handles a frame of a kind that may be fragmented. */
 void conn_handle_fragment(struct conn *conn, enum frame_kind kind, unsigned flags,

@@ -154,7 +154,7 @@ refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
 		buf_add(&prefix, index, sizeof(index));
 	}
 	record_refusal(conn->peers, peer, text);
-	IGNORE_RESULT(conn_send(conn, KIND_REFUSED, flags, buf_str(&prefix), str_from_c(text)));
+	(void)conn_send(conn, KIND_REFUSED, flags, buf_str(&prefix), str_from_c(text));
 	buf_fini(&prefix);
 	net_stream_finish(conn->stream);
 }
@@ -222,13 +222,13 @@ handle_unknown_peer(struct conn *conn, const struct member_hello *hello)
 		return NULL;
 	}
 	if (hello->conf_index != 0)
-		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
-		    "member %" PRIu64 " is not in the cluster, or was removed", hello->from));
+		(void)err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not in the cluster, or was removed", hello->from);
 	else
-		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
+		(void)err_set(&diag, ERR_REFUSED,
 		    "member %" PRIu64
 		    " is not in the cluster yet: regent cluster member add %" PRIu64 " %s adds it",
-		    hello->from, hello->from, hello->address));
+		    hello->from, hello->from, hello->address);
 	refuse(conn, NULL, FLAG_REMOVED, diag.text);
 	return NULL;
 }
@@ -245,8 +245,8 @@ identify_peer(struct conn *conn, const struct member_hello *hello)
 			return handle_unknown_peer(conn, hello);
 		if (conn->peer == NULL || conn->peer == peer)
 			return peer;
-		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
-		    "member %" PRIu64 " is not the member that was dialed", hello->from));
+		(void)err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not the member that was dialed", hello->from);
 	}
 	refuse(conn, conn->peer, 0, diag.text);
 	return NULL;
@@ -404,8 +404,8 @@ status_send(struct conn *conn, enum frame_kind kind)
 	bytes_put_u64(bytes + 26, status.last_index);
 	bytes_put_u64(bytes + 34, (uint64_t)status.clock_ns);
 	bytes_put_u64(bytes + 42, status.digest_index);
-	IGNORE_RESULT(conn_send(conn, kind, 0, (struct str){ NULL, 0 },
-	    str_from((char *)bytes, sizeof(bytes))));
+	(void)conn_send(conn, kind, 0, (struct str){ NULL, 0 },
+	    str_from((char *)bytes, sizeof(bytes)));
 }
 
 /* Keeps the peer's first status, because later ones may already depend on this

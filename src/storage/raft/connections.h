@@ -50,7 +50,7 @@ struct peers_events {
 
 /* Starts listening and dialing the peers in `addresses`. Borrows `member` and
  * `pki`. If `pki` is NULL, all members must be on this host. */
-MUST_CHECK enum err peers_new(uv_loop_t *loop, struct member *member,
+[[nodiscard]] enum err peers_new(uv_loop_t *loop, struct member *member,
     const struct net_address *listen, struct pki *pki, const struct cluster_peer addresses[],
     size_t n_addresses, const struct peers_events *events, void *data, struct peers **ret_peers,
     struct diag *diag);
@@ -79,7 +79,7 @@ int peers_send(struct peers *peers, struct raft_io_send *req, const struct raft_
 void peers_run_callbacks(struct peers *peers);
 
 /* Sends a request to a peer, as described for cluster_request(). */
-MUST_CHECK enum err peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
+[[nodiscard]] enum err peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
     unsigned timeout_ms, cluster_response_fn *done, void *data);
 /* Fails the requests to a peer with ERR_TIMEOUT, if it has sent nothing for `silence_ms`. */
 void peers_expire_if_silent(struct peers *peers, uint64_t id, unsigned silence_ms);
@@ -93,5 +93,5 @@ void peers_require_resync(struct peers *peers, uint64_t id, const char *reason);
 void peers_status(const struct peers *peers, struct cluster_member members[], size_t *ret_n);
 
 /* Parses the address of peer `id`. Returns ERR_DENIED for a remote one without `pki`. */
-MUST_CHECK enum err peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
+[[nodiscard]] enum err peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
     struct net_address *ret_where, struct diag *diag);

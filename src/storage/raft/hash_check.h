@@ -2,7 +2,6 @@
  * between members, from the digests and clocks in their pings. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

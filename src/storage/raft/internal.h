@@ -174,7 +174,7 @@ void cluster_find_address(const struct cluster *cluster, uint64_t id, const char
 
 /* Opens the log store, and sets all methods of `cluster->backend.io` but send. Fails like
  * log_store_open(). */
-MUST_CHECK enum err backend_open(struct cluster *cluster, struct diag *diag);
+[[nodiscard]] enum err backend_open(struct cluster *cluster, struct diag *diag);
 /* Runs a job in libuv's pool. `io` is the backend's. */
 libraft_async_fn backend_async_work;
 

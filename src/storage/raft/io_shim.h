@@ -7,7 +7,6 @@
  * `backend->data`. All functions run on the loop thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"
@@ -63,17 +62,17 @@ void shim_free(struct raft_shim *shim);
 /* Returns the raft_io to pass to raft_init(). */
 struct raft_io *shim_io(struct raft_shim *shim);
 /* Starts the core in place of raft_start(), and returns the result of that. */
-MUST_CHECK int shim_start(struct raft_shim *shim);
+[[nodiscard]] int shim_start(struct raft_shim *shim);
 
 /* Proposes one entry, always taking ownership of `bytes` (from raft_malloc()).
  * Returns ERR_NOTLEADER; ERR_BUSY while another proposal is in flight or the
  * term's no-op is unapplied; or ERR_INVAL unless `len` is a positive multiple
  * of 8. After OK, `cb` is called exactly once unless the member dies. */
-MUST_CHECK enum err shim_propose(struct raft_shim *shim, void *bytes, size_t len,
+[[nodiscard]] enum err shim_propose(struct raft_shim *shim, void *bytes, size_t len,
     shim_proposed_fn *cb, void *data);
 /* Proposes an empty barrier entry, like shim_propose(). Once it is applied, so
  * is everything committed before the call. */
-MUST_CHECK enum err shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb, void *data);
+[[nodiscard]] enum err shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb, void *data);
 /* Returns true if shim_propose() would accept an entry now. */
 bool shim_can_propose(const struct raft_shim *shim);
 /* Returns the last index that member `id` has acknowledged to this leader, or 0

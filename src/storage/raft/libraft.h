@@ -5,7 +5,6 @@
 #pragma once
 
 #include <raft.h>
-#include <stdbool.h>
 
 #ifdef RAFT_VERSION_MINOR /* 0.15 has no version macros */
 #include "storage/raft/v0_22/compat.h"

@@ -458,7 +458,7 @@ write_new_file(const char *dir, const struct log_state *state, const struct raft
 	if (e == OK)
 		e = fill_new_env(db, state, entries, diag);
 	if (e != OK)
-		IGNORE_RESULT(unlink(db->path));
+		(void)unlink(db->path);
 	log_db_close(db);
 	return e;
 }
@@ -623,7 +623,7 @@ load_entries(struct log_db *db, MDB_cursor *cursor, struct loaded_entries *entri
 	uint64_t checksum_sum = 0;
 
 	/* The map has no readahead, so a cold start would wait for each page in turn. */
-	IGNORE_RESULT(posix_fadvise(db->fd, 0, (off_t)used_bytes(db), POSIX_FADV_WILLNEED));
+	(void)posix_fadvise(db->fd, 0, (off_t)used_bytes(db), POSIX_FADV_WILLNEED);
 	if (state->next != state->first)
 		entries->items = raft_calloc(state->next - state->first, sizeof(*entries->items));
 	reader_advance(&reader);

@@ -46,11 +46,11 @@ struct log_write {
 
 /* Creates the directory `dir` with a database in term 1, replacing whatever is there. Its first
  * entry is `conf`. With NULL, it has no entry. */
-MUST_CHECK enum err log_db_create(const char *dir, const struct raft_configuration *conf,
+[[nodiscard]] enum err log_db_create(const char *dir, const struct raft_configuration *conf,
     struct diag *diag);
 
 /* Returns ERR_VERSION if `dir` has the files of libraft's own storage. It changes nothing. */
-MUST_CHECK enum err log_db_check_format(const char *dir, struct diag *diag);
+[[nodiscard]] enum err log_db_check_format(const char *dir, struct diag *diag);
 
 /* Verifies, compacts and opens the database, and returns its `next` - `first` entries.
  * The caller must exclude other processes from `dir`, and passes the entries to libraft or to
@@ -59,7 +59,7 @@ MUST_CHECK enum err log_db_check_format(const char *dir, struct diag *diag);
  *
  * Returns ERR_CORRUPT for damage, ERR_VERSION for another format, or ERR_IO. If LMDB crashes on a
  * damaged page, the process ends with a message. */
-MUST_CHECK enum err log_db_open(const char *dir, size_t spare_bytes, struct log_db **ret_db,
+[[nodiscard]] enum err log_db_open(const char *dir, size_t spare_bytes, struct log_db **ret_db,
     struct raft_entry **ret_entries, struct diag *diag);
 /* Closes the database, which no thread may be using. Accepts NULL. */
 void log_db_close(struct log_db *db);
@@ -68,7 +68,7 @@ void log_entries_free(struct raft_entry entries[], size_t n);
 
 /* Applies the list of writes in one transaction. After an error, the transaction may or may not
  * be on the disk. */
-MUST_CHECK enum err log_db_commit(struct log_db *db, const struct log_write *writes,
+[[nodiscard]] enum err log_db_commit(struct log_db *db, const struct log_write *writes,
     struct diag *diag);
 /* Returns the state of the last commit. */
 struct log_state log_db_state(const struct log_db *db);

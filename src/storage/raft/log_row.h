@@ -19,13 +19,13 @@ struct log_state_row {
 /* Appends the value of the state row. */
 void log_row_encode_state(const struct log_state_row *row, struct buf *out);
 /* Decodes the state row. Returns ERR_CORRUPT, or ERR_VERSION if it has another format. */
-MUST_CHECK enum err log_row_decode_state(struct str value, struct log_state_row *ret_row);
+[[nodiscard]] enum err log_row_decode_state(struct str value, struct log_state_row *ret_row);
 
 /* Appends the value of the entry at `index`. */
 void log_row_encode_entry(raft_index index, const struct raft_entry *entry, struct buf *out);
 /* Decodes the entry at `index` into a buffer of its own, from raft_malloc(). Returns ERR_CORRUPT
  * if the value is damaged or belongs to another index. */
-MUST_CHECK enum err log_row_decode_entry(raft_index index, struct str value,
+[[nodiscard]] enum err log_row_decode_entry(raft_index index, struct str value,
     struct raft_entry *ret_entry);
 
 /* Returns the checksum that a value carries, without verifying it, or 0 if it is too short. */

@@ -42,7 +42,7 @@ struct log_store;
 
 /* Opens the store and verifies all of its content. Sets `io->impl` and the methods load, append,
  * truncate, snapshot_put and snapshot_get. Fails like log_db_open(). */
-MUST_CHECK enum err log_store_open(const struct log_store_options *options, struct raft_io *io,
+[[nodiscard]] enum err log_store_open(const struct log_store_options *options, struct raft_io *io,
     struct log_store **ret_store, struct diag *diag);
 /* Closes the store as a crash would: it drops the waiting requests without their callbacks. No
  * worker may be inside log_store_work(). Accepts NULL. */

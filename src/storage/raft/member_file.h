@@ -2,7 +2,6 @@
  * wiped, restored or cloned data directory. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storage/raft/cluster.h"
@@ -61,30 +60,30 @@ struct member {
 void member_create(struct member *member, const char *dir,
     const unsigned char cluster_id[CLUSTER_ID_SIZE], uint64_t id);
 /* Writes the member file durably. */
-MUST_CHECK enum err member_save(const struct member *member, struct diag *diag);
+[[nodiscard]] enum err member_save(const struct member *member, struct diag *diag);
 
 /* Returns true if `dir` has a member file. */
 bool member_exists(const char *dir);
 /* Reads the member file. Returns ERR_REFUSED if the directory is uninitialized,
  * ERR_VERSION or ERR_CORRUPT. */
-MUST_CHECK enum err member_load(struct member *member, const char *dir, struct diag *diag);
+[[nodiscard]] enum err member_load(struct member *member, const char *dir, struct diag *diag);
 /* Writes the peers' acknowledged indexes to the file `acked`. Any thread may
  * call it, one at a time. */
-MUST_CHECK enum err member_save_acked(const struct member *member, struct diag *diag);
+[[nodiscard]] enum err member_save_acked(const struct member *member, struct diag *diag);
 /* Writes the member list, including this member, to the file `members` for a
  * future rejoin. */
-MUST_CHECK enum err member_save_group(const char *dir, const struct cluster_peer members[],
+[[nodiscard]] enum err member_save_group(const char *dir, const struct cluster_peer members[],
     size_t n, struct diag *diag);
 /* Reads the member list and returns its length, or 0 if the file is missing or
  * corrupt. */
 size_t member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX]);
 /* Locks the data directory. Returns ERR_BUSY if another process holds it. */
-MUST_CHECK enum err member_lock(struct member *member, struct diag *diag);
+[[nodiscard]] enum err member_lock(struct member *member, struct diag *diag);
 /* Counts a start and generates a run id, in memory. */
 void member_new_run(struct member *member);
 /* Locks the directory, counts the start and saves the file. Returns ERR_BUSY if
  * it is locked. */
-MUST_CHECK enum err member_start(struct member *member, struct diag *diag);
+[[nodiscard]] enum err member_start(struct member *member, struct diag *diag);
 
 /* Releases the directory lock. */
 void member_fini(struct member *member);
@@ -116,7 +115,7 @@ struct member_hello {
  * accepting the peer. Returns ERR_REFUSED; ERR_STALE if the peer lost data and
  * must resynchronize; or ERR_CONFLICT if either it did or this member's disk
  * predates the peer's rejoin, which only the peer can determine. */
-MUST_CHECK enum err member_check(struct member *member, const struct member_hello *hello,
+[[nodiscard]] enum err member_check(struct member *member, const struct member_hello *hello,
     bool connected, bool *ret_changed, struct diag *diag);
 /* Records that peer `id` acknowledged a committed index. Returns true if the
  * record advanced. */

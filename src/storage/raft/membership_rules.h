@@ -12,14 +12,14 @@ enum { PROMOTION_LAG_MAX = 4096 /* largest lag, in entries, for promotion */ };
 
 /* Checks that `peer` can be added. `local` restricts it to this host. Returns
  * ERR_EXISTS for a duplicate id or address, ERR_INVAL or ERR_LIMIT. */
-MUST_CHECK enum err membership_check_add(const struct cluster_status *status,
+[[nodiscard]] enum err membership_check_add(const struct cluster_status *status,
     const struct cluster_peer *peer, bool local, struct diag *diag);
 /* Checks that a member can be removed. Returns ERR_NOTFOUND, or ERR_REFUSED if
  * the quorum would be lost. */
-MUST_CHECK enum err membership_check_remove(const struct cluster_status *status, uint64_t id,
+[[nodiscard]] enum err membership_check_remove(const struct cluster_status *status, uint64_t id,
     struct diag *diag);
 /* Checks that a member can become leader. Returns ERR_NOTFOUND or ERR_REFUSED. */
-MUST_CHECK enum err membership_check_leader(const struct cluster_status *status, uint64_t id,
+[[nodiscard]] enum err membership_check_leader(const struct cluster_status *status, uint64_t id,
     struct diag *diag);
 /* Returns the available voter with the longest log, other than this member, or 0. Of several, it
  * prefers the one that has applied the most. */

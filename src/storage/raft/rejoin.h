@@ -24,7 +24,6 @@
  * replace the cluster of a survivor that is down. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "storage/raft/libraft.h"

@@ -14,14 +14,14 @@ struct raft_snapshot *snapshot_decode(struct str bytes);
 void snapshot_free(struct raft_snapshot *snapshot);
 
 /* Writes the file, and syncs it and `dir`. */
-MUST_CHECK enum err snapshot_file_write(const char *dir, const struct raft_snapshot *snapshot,
+[[nodiscard]] enum err snapshot_file_write(const char *dir, const struct raft_snapshot *snapshot,
     struct diag *diag);
 /* Reads and decodes the snapshot at `index`. Returns ERR_CORRUPT if its file is damaged or
  * missing. */
-MUST_CHECK enum err snapshot_file_read(const char *dir, raft_index index,
+[[nodiscard]] enum err snapshot_file_read(const char *dir, raft_index index,
     struct raft_snapshot **ret_snapshot, struct diag *diag);
 /* Removes the file of the snapshot at `index`, if there is one. */
-MUST_CHECK enum err snapshot_file_remove(const char *dir, raft_index index, struct diag *diag);
+[[nodiscard]] enum err snapshot_file_remove(const char *dir, raft_index index, struct diag *diag);
 /* Removes all snapshot files but the one at `index`, including partly written ones. */
-MUST_CHECK enum err snapshot_file_remove_others(const char *dir, raft_index index,
+[[nodiscard]] enum err snapshot_file_remove_others(const char *dir, raft_index index,
     struct diag *diag);

@@ -104,7 +104,7 @@ restore_blob_bytes(struct store_txn *txn)
 	if (store_get(txn, STORE_UPLOAD, &key, &bytes, NULL) != OK)
 		return 0;
 	arena = arena_new();
-	IGNORE_RESULT(row_decode(arena, bytes, &row, NULL));
+	(void)row_decode(arena, bytes, &row, NULL);
 	row_blob_read(row, &blob);
 	arena_free(arena);
 	return blob.size + store_row_size(key.len, bytes.len);

@@ -64,10 +64,10 @@ size_t data_versions_read(struct value history, struct data_version ret[DATA_VER
 struct str data_fetched_sha256(const struct row_document *document);
 
 /* Lists the rows of the documents and bundle sources that have a held version. */
-MUST_CHECK enum err state_held_changes(struct state_view *view, struct arena *arena,
+[[nodiscard]] enum err state_held_changes(struct state_view *view, struct arena *arena,
     struct value *ret, struct diag *diag);
 
 /* Gets the history row of a document. It is empty before a source has
  * delivered. Returns ERR_NOTFOUND if the path is unknown. */
-MUST_CHECK enum err state_data_history(struct state_view *view, struct scope scope, struct str path,
+[[nodiscard]] enum err state_data_history(struct state_view *view, struct scope scope, struct str path,
     struct arena *arena, struct value *ret, struct diag *diag);

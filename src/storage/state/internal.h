@@ -14,7 +14,7 @@ enum {
 /* Names */
 
 /* Parses like state_key_parse(), but allows "*" for every part except the name. */
-MUST_CHECK enum err state_pattern_parse(struct str text, struct state_key *ret_key,
+[[nodiscard]] enum err state_pattern_parse(struct str text, struct state_key *ret_key,
     struct diag *diag);
 
 /* Entries */
@@ -32,10 +32,10 @@ bool command_frees_space(enum state_command_kind kind);
 /* Returns true if an operator needs the command in an incident, so that it always runs. */
 bool command_is_override(enum state_command_kind kind);
 /* Parses an entry's header. Returns ERR_VERSION or ERR_CORRUPT. */
-MUST_CHECK enum err entry_read(struct str bytes, struct entry *ret, struct diag *diag);
+[[nodiscard]] enum err entry_read(struct str bytes, struct entry *ret, struct diag *diag);
 
 /* Returns the entry's next command, which borrows from the entry. */
-MUST_CHECK enum err entry_next(struct entry *entry, struct str *ret_command, struct diag *diag);
+[[nodiscard]] enum err entry_next(struct entry *entry, struct str *ret_command, struct diag *diag);
 
 /* Counters */
 
@@ -60,10 +60,10 @@ struct counters {
 };
 
 /* Reads the counters, or their initial values in an empty state. */
-MUST_CHECK enum err counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag);
+[[nodiscard]] enum err counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag);
 
 /* Writes the counters. */
-MUST_CHECK enum err counters_write(struct store_txn *txn, const struct counters *counters,
+[[nodiscard]] enum err counters_write(struct store_txn *txn, const struct counters *counters,
     struct diag *diag);
 
 /* Rows */
@@ -93,16 +93,16 @@ object_table(enum row_object kind)
 }
 
 /* Reads and decodes a row into `arena`. Returns ERR_NOTFOUND if it does not exist. */
-MUST_CHECK enum err row_get(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err row_get(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Decodes a row's bytes into `arena`. */
-MUST_CHECK enum err row_decode(struct arena *arena, struct str bytes, struct value *ret,
+[[nodiscard]] enum err row_decode(struct arena *arena, struct str bytes, struct value *ret,
     struct diag *diag);
 /* Appends the encoded row to `out`. */
 void row_encode(struct value row, struct buf *out);
 /* Encodes and stores a row. Returns ERR_LIMIT, writing nothing, above STATE_ROW_MAX. */
-MUST_CHECK enum err row_put(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err row_put(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct value row, struct diag *diag);
 
 /* Returns the first 8 bytes of the state hash, never 0. */
@@ -164,7 +164,7 @@ err_is_fatal(enum err e)
 typedef enum err row_filter_fn(void *data, struct str key, struct str bytes, bool *ret_delete);
 /* Deletes the rows that match `prefix` and `filter`, either of which may be
  * NULL, and stores their number. */
-MUST_CHECK enum err rows_delete(struct apply *a, enum store_table table,
+[[nodiscard]] enum err rows_delete(struct apply *a, enum store_table table,
     const struct store_key *prefix, row_filter_fn *filter, void *data, size_t *ret_n);
 
 /* Records a change for the change feed. Copies `region` and `key`. */
@@ -182,32 +182,32 @@ void feed_record_target(struct apply *a, struct str region, struct str key, stru
     struct value after);
 /* Creates the region's stream if needed, or returns ERR_LIMIT. It writes, so it
  * must be a command's last check. */
-MUST_CHECK enum err stream_ensure(struct apply *a, struct str region);
+[[nodiscard]] enum err stream_ensure(struct apply *a, struct str region);
 /* Gets the region's highest deleted bundle version, or 0. */
-MUST_CHECK enum err stream_version(struct apply *a, struct str region, uint64_t *ret);
+[[nodiscard]] enum err stream_version(struct apply *a, struct str region, uint64_t *ret);
 
 /* Raises the region's highest deleted bundle version. */
-MUST_CHECK enum err stream_set_version(struct apply *a, struct str region, uint64_t version);
+[[nodiscard]] enum err stream_set_version(struct apply *a, struct str region, uint64_t version);
 
 /* Deletes a region's stream, or returns ERR_NOTFOUND. */
-MUST_CHECK enum err stream_delete(struct apply *a, struct str region);
+[[nodiscard]] enum err stream_delete(struct apply *a, struct str region);
 /* Returns the highest deleted bundle version from an encoded stream row. */
 uint64_t stream_deleted_version(struct str bytes);
 
 /* Recreates a region's stream at the entry's revision. */
-MUST_CHECK enum err stream_restore(struct apply *a, struct str region, uint64_t version);
+[[nodiscard]] enum err stream_restore(struct apply *a, struct str region, uint64_t version);
 /* Gets the scope's active row, which is empty if there is none. */
-MUST_CHECK enum err active_get(struct apply *a, struct scope scope, struct row_active *ret);
+[[nodiscard]] enum err active_get(struct apply *a, struct scope scope, struct row_active *ret);
 /* Deletes the scope's active row, if any. */
-MUST_CHECK enum err active_delete(struct apply *a, struct scope scope);
+[[nodiscard]] enum err active_delete(struct apply *a, struct scope scope);
 /* Gets a bundle version, or returns ERR_NOTFOUND. */
-MUST_CHECK enum err version_get(struct apply *a, struct scope scope, uint64_t version,
+[[nodiscard]] enum err version_get(struct apply *a, struct scope scope, uint64_t version,
     struct row_version *ret);
 /* Activates `version` in place of `old`, as a rollback if `rollback` is set. */
-MUST_CHECK enum err activate_version(struct apply *a, const struct row_version *version,
+[[nodiscard]] enum err activate_version(struct apply *a, const struct row_version *version,
     const struct row_active *old, bool rollback, struct str note, struct value *ret);
 /* Starts a rollout of `version`. `c` is a push_bundle or start_rollout command. */
-MUST_CHECK enum err begin_rollout(struct apply *a, const struct row_version *version,
+[[nodiscard]] enum err begin_rollout(struct apply *a, const struct row_version *version,
     const struct row_active *old, const struct state_command *c, struct value *ret);
 /* A change that is being undone. */
 struct undone_change {
@@ -220,36 +220,36 @@ struct undone_change {
 /* Makes the next tick return the targets that have shrunk since the change to their
  * earlier size, and probe the open circuits. Stores some of the sizes by key, or null,
  * in `ret_sizes` unless that is NULL. It writes, and returns only fatal errors. */
-MUST_CHECK enum err capacity_restore(struct apply *a, const struct undone_change *change,
+[[nodiscard]] enum err capacity_restore(struct apply *a, const struct undone_change *change,
     struct value *ret_sizes);
 /* Aborts the rollout, or rolls a watched version back. */
-MUST_CHECK enum err stop_rollout(struct apply *a, const struct row_active *active,
+[[nodiscard]] enum err stop_rollout(struct apply *a, const struct row_active *active,
     struct str reason, struct value *ret);
 struct args_push_bundle;
 /* Gets the row that records the scope's deliveries, which may not exist yet. Returns
  * ERR_CONFLICT if the push comes from a replaced source, or repeats an agent's delivery. */
-MUST_CHECK enum err bundle_source_check_delivery(struct apply *a,
+[[nodiscard]] enum err bundle_source_check_delivery(struct apply *a,
     const struct args_push_bundle *push, struct row_document *ret);
 /* Records a delivery in that row, and clears its error. If the push has a `review`, it marks
  * `version` as held. */
-MUST_CHECK enum err bundle_source_record_delivery(struct apply *a, const struct row_document *row,
+[[nodiscard]] enum err bundle_source_record_delivery(struct apply *a, const struct row_document *row,
     const struct args_push_bundle *push, uint64_t version);
 /* Returns ERR_REFUSED if the region or one of its namespaces polls a source. */
-MUST_CHECK enum err bundle_source_check_absent(struct apply *a, struct str region);
+[[nodiscard]] enum err bundle_source_check_absent(struct apply *a, struct str region);
 /* Deletes the scope's bundle source and the record of its last delivery, if any. */
-MUST_CHECK enum err bundle_source_delete(struct apply *a, struct scope scope);
+[[nodiscard]] enum err bundle_source_delete(struct apply *a, struct scope scope);
 /* Gets {sha256, size} of the document with this key in the change feed, or null. */
-MUST_CHECK enum err data_public(struct store_txn *txn, struct str feed_key, struct arena *arena,
+[[nodiscard]] enum err data_public(struct store_txn *txn, struct str feed_key, struct arena *arena,
     struct value *ret, struct diag *diag);
 /* Returns the bytes that count toward the quota. */
 uint64_t quota_used_bytes(struct store_txn *txn);
 /* Returns the usage from which only commands that free space run. */
 uint64_t quota_hard_limit(const struct apply *a);
 /* Returns ERR_LIMIT if the state has reached its quota. */
-MUST_CHECK enum err quota_check(struct apply *a);
+[[nodiscard]] enum err quota_check(struct apply *a);
 /* Returns ERR_LIMIT if the quota is reached or `table` has `max` rows. `label`
  * names the rows in the message. */
-MUST_CHECK enum err quota_check_insert(struct apply *a, enum store_table table, uint64_t max,
+[[nodiscard]] enum err quota_check_insert(struct apply *a, enum store_table table, uint64_t max,
     const char *label);
 
 /* The result of a search for a registration or join token. */
@@ -259,14 +259,14 @@ struct agent_row {
 };
 /* Searches STORE_AGENT or STORE_TOKEN, and always fills `found`. An empty `region`
  * matches all. Returns ERR_NOTFOUND, or ERR_CONFLICT if several rows match. */
-MUST_CHECK enum err agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
+[[nodiscard]] enum err agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
     struct str id, struct arena *arena, struct agent_row *found, struct diag *diag);
 /* Returns true if space is so low that history rows are evicted early. */
 bool quota_is_critical(const struct apply *a);
 
 /* Checks the command's if_revision precondition. Returns ERR_CONFLICT with the
  * actual revision. */
-MUST_CHECK enum err revision_check(struct apply *a, const struct state_command *c);
+[[nodiscard]] enum err revision_check(struct apply *a, const struct state_command *c);
 
 /* A command handler. It may set `*ret`, which is initially undefined, on success. */
 typedef enum err command_fn(struct apply *a, const struct state_command *c, struct value *ret);
@@ -295,135 +295,135 @@ bool override_in_effect(const struct row_override *override, int64_t tick);
 /* Returns `object` without its override. */
 struct value override_clear(struct apply *a, struct value object, enum row_object kind);
 /* Adds the object to the index of overrides, or removes it. */
-MUST_CHECK enum err override_index_update(struct apply *a, const struct store_key *key,
+[[nodiscard]] enum err override_index_update(struct apply *a, const struct store_key *key,
     bool overridden);
 
 /* Emergency stops (stop.c). `key` is that of a stop, unless stated otherwise. */
 
 struct store_key key_from_stop(struct str key);
 /* Validates the key of a stop. Returns ERR_INVAL. */
-MUST_CHECK enum err stop_key_check(struct str key, struct diag *diag);
+[[nodiscard]] enum err stop_key_check(struct str key, struct diag *diag);
 /* Validates the key of a command on a target or circuit, which an override command may
  * replace by that of a stop. Returns ERR_INVAL. */
-MUST_CHECK enum err command_key_check(const struct state_command *c, enum row_object kind,
+[[nodiscard]] enum err command_key_check(const struct state_command *c, enum row_object kind,
     struct diag *diag);
 /* Gets one stop. Returns ERR_NOTFOUND. */
-MUST_CHECK enum err stop_get(struct store_txn *txn, struct str key, struct arena *arena,
+[[nodiscard]] enum err stop_get(struct store_txn *txn, struct str key, struct arena *arena,
     struct value *ret, struct diag *diag);
 /* Lists the stops that are stored under `region`, or all if it is empty. */
-MUST_CHECK enum err stop_list(struct store_txn *txn, struct str region, struct arena *arena,
+[[nodiscard]] enum err stop_list(struct store_txn *txn, struct str region, struct arena *arena,
     struct value *ret, struct diag *diag);
 /* Sets the field `stop` of an object's row, if one covers it. Never store the result. */
-MUST_CHECK enum err stop_add_to_object(struct store_txn *txn, struct arena *arena,
+[[nodiscard]] enum err stop_add_to_object(struct store_txn *txn, struct arena *arena,
     struct value *row, struct diag *diag);
 /* Starts or replaces a stop. One that ends later is kept, with a warning, unless `may_shorten`.
  * Returns ERR_NOTFOUND for an unknown region, or ERR_LIMIT. */
-MUST_CHECK enum err stop_put(struct apply *a, struct str key, struct value override,
+[[nodiscard]] enum err stop_put(struct apply *a, struct str key, struct value override,
     bool may_shorten, struct value *ret);
 /* Ends a stop. If there is none with this key, returns ERR_NOTFOUND, or ERR_REFUSED while a
  * wider one covers it. */
-MUST_CHECK enum err stop_end(struct apply *a, struct str key, struct value *ret);
+[[nodiscard]] enum err stop_end(struct apply *a, struct str key, struct value *ret);
 /* Ends the stops whose time is up. */
-MUST_CHECK enum err stops_expire(struct apply *a);
+[[nodiscard]] enum err stops_expire(struct apply *a);
 /* Creates the missing streams of the regions that have a stop, after a restore. */
-MUST_CHECK enum err stops_ensure_streams(struct apply *a);
+[[nodiscard]] enum err stops_ensure_streams(struct apply *a);
 /* Builds the result of an override command on an object or a stop, with a warning if a
  * stop covers it. */
-MUST_CHECK enum err override_result(struct apply *a, struct str key, struct value *ret);
+[[nodiscard]] enum err override_result(struct apply *a, struct str key, struct value *ret);
 /* Returns ERR_REFUSED with `reason`, and names the stop that covers `key`, if any. */
-MUST_CHECK enum err override_refuse(struct apply *a, struct str key, const char *reason);
+[[nodiscard]] enum err override_refuse(struct apply *a, struct str key, const char *reason);
 /* Returns `result` with one more warning, unless that is "". */
 struct value result_with_warning(struct apply *a, struct value result, const char *warning);
 /* Counts the objects in a region and a namespace, which may be "*". */
-MUST_CHECK enum err scope_count_objects(struct apply *a, enum row_object kind,
+[[nodiscard]] enum err scope_count_objects(struct apply *a, enum row_object kind,
     const struct state_key *scope, uint64_t *ret);
 
 /* Documents */
 
 /* Returns ERR_NOTFOUND with a message about the document. */
-MUST_CHECK enum err data_not_found(struct apply *a, struct scope scope, struct str path);
+[[nodiscard]] enum err data_not_found(struct apply *a, struct scope scope, struct str path);
 /* Checks that a new document conflicts with no other path and is within the limits. */
-MUST_CHECK enum err data_check_new(struct apply *a, struct scope scope, struct str path);
+[[nodiscard]] enum err data_check_new(struct apply *a, struct scope scope, struct str path);
 /* Writes `after` at the scope and path of `before`, and publishes new content. A row
  * without content, source and held version is deleted. */
-MUST_CHECK enum err data_replace(struct apply *a, const struct row_document *before,
+[[nodiscard]] enum err data_replace(struct apply *a, const struct row_document *before,
     const struct row_document *after);
 /* Applies delete_data, and completes put_data. */
 command_fn data_add_version;
 /* Adds or drops the references of a history row to its blobs. */
-MUST_CHECK enum err data_history_ref(struct apply *a, struct value history, bool add);
+[[nodiscard]] enum err data_history_ref(struct apply *a, struct value history, bool add);
 /* Keeps the histories of at most `keep` deleted documents of a scope. */
-MUST_CHECK enum err data_history_trim(struct apply *a, struct scope scope, size_t keep);
+[[nodiscard]] enum err data_history_trim(struct apply *a, struct scope scope, size_t keep);
 /* Builds a held_change (data_history.h) that starts at this entry. */
 struct value held_change_value(struct apply *a, uint64_t version, struct str reason, bool retry);
 
 /* Receivers */
 
 /* Validates a receiver's row, or the arguments of a command for one. */
-MUST_CHECK enum err receiver_check(struct value row, struct diag *diag);
+[[nodiscard]] enum err receiver_check(struct value row, struct diag *diag);
 /* Deletes the incidents whose receiver no longer exists. */
-MUST_CHECK enum err incidents_delete_orphans(struct apply *a);
+[[nodiscard]] enum err incidents_delete_orphans(struct apply *a);
 
 /* Queues one end for all incidents that the receiver with this key may have been sent, but
  * that the state has lost. */
-MUST_CHECK enum err incidents_end_lost(struct apply *a, const struct store_key *receiver);
+[[nodiscard]] enum err incidents_end_lost(struct apply *a, const struct store_key *receiver);
 
 /* Revocations */
 
 /* Returns ERR_INVAL unless `subject` is a valid subject of the deny list. */
-MUST_CHECK enum err revocation_check(struct str subject, struct diag *diag);
+[[nodiscard]] enum err revocation_check(struct str subject, struct diag *diag);
 /* Returns the region of an agent identity, or "*" for any other subject. */
 struct str revocation_region(struct str subject);
 /* Builds the store key of a deny list entry. */
 struct store_key key_from_revocation(struct str subject);
 /* Gets the number of entries that can still be added for `region`. */
-MUST_CHECK enum err revocation_room(struct apply *a, struct str region, uint64_t *ret);
+[[nodiscard]] enum err revocation_room(struct apply *a, struct str region, uint64_t *ret);
 /* Revokes an agent's certificates and join token. Returns ERR_LIMIT, writing nothing,
  * if its region's part of the deny list is full. */
-MUST_CHECK enum err revocation_add_agent(struct apply *a, const struct row_agent *agent,
+[[nodiscard]] enum err revocation_add_agent(struct apply *a, const struct row_agent *agent,
     struct str note);
 
 /* Change feed */
 
 /* Appends the entry's changes to the affected streams and compacts the feed. */
-MUST_CHECK enum err feed_write(struct apply *a, const struct state_stream_change **ret_streams,
+[[nodiscard]] enum err feed_write(struct apply *a, const struct state_stream_change **ret_streams,
     size_t *ret_n);
 /* Gets the latest revision of a region's stream, falling back to "*" and then 0. */
-MUST_CHECK enum err stream_get(struct store_txn *txn, struct str region, uint64_t *ret,
+[[nodiscard]] enum err stream_get(struct store_txn *txn, struct str region, uint64_t *ret,
     struct diag *diag);
 
 /* Blobs */
 
 /* Verifies an uploaded blob. Returns ERR_NOTFOUND for a missing chunk and
  * ERR_INVAL for a wrong size or digest. */
-MUST_CHECK enum err blob_check(struct apply *a, struct str sha256, uint64_t size);
+[[nodiscard]] enum err blob_check(struct apply *a, struct str sha256, uint64_t size);
 /* Adds a reference to a verified blob. */
-MUST_CHECK enum err blob_ref(struct apply *a, struct str sha256, uint64_t size);
+[[nodiscard]] enum err blob_ref(struct apply *a, struct str sha256, uint64_t size);
 
 /* Drops a reference, and deletes the blob with the last one. */
-MUST_CHECK enum err blob_unref(struct apply *a, struct str sha256);
+[[nodiscard]] enum err blob_unref(struct apply *a, struct str sha256);
 
 /* Stores a chunk from a backup without referencing it. Chunks must arrive in order. */
-MUST_CHECK enum err blob_restore(struct apply *a, struct str key, struct str data);
+[[nodiscard]] enum err blob_restore(struct apply *a, struct str key, struct str data);
 /* Deletes the unreferenced blobs that were last written before `time`, and the oldest one
  * if there are too many. */
-MUST_CHECK enum err uploads_gc(struct apply *a, int64_t time);
+[[nodiscard]] enum err uploads_gc(struct apply *a, int64_t time);
 
 /* Returns the bytes that STATE_RESTORE_BLOB occupies, or 0. */
 uint64_t restore_blob_bytes(struct store_txn *txn);
 /* Deletes STATE_RESTORE_BLOB if it has not been written for STATE_UPLOAD_S. */
-MUST_CHECK enum err restore_blob_expire(struct apply *a);
+[[nodiscard]] enum err restore_blob_expire(struct apply *a);
 
 /* The cluster format */
 
 /* Reads the cluster format. */
-MUST_CHECK enum err format_read(struct store_txn *txn, unsigned *ret, struct diag *diag);
+[[nodiscard]] enum err format_read(struct store_txn *txn, unsigned *ret, struct diag *diag);
 
 /* Stores `format` and sets `a->raised_format`, unless the cluster has it already. */
-MUST_CHECK enum err format_raise(struct apply *a, unsigned format);
+[[nodiscard]] enum err format_raise(struct apply *a, unsigned format);
 
 /* Returns ERR_VERSION if this version does not support a cluster with this format. */
-MUST_CHECK enum err format_check_supported(unsigned format, struct diag *diag);
+[[nodiscard]] enum err format_check_supported(unsigned format, struct diag *diag);
 
 /* Backups */
 
@@ -442,26 +442,26 @@ struct backup { /* a parsed backup */
 
 /* Parses a backup that state_verify_backup() has accepted. The result borrows from `file` and
  * `arena`. Fails like wire_backup_open(). */
-MUST_CHECK enum err backup_parse(struct arena *arena, struct str file, struct backup *ret,
+[[nodiscard]] enum err backup_parse(struct arena *arena, struct str file, struct backup *ret,
     struct diag *diag);
 /* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);
 /* Restores a target or circuit from its backup row, at the entry's revision. */
-MUST_CHECK enum err object_restore(struct apply *a, enum row_object kind, struct value backup_row);
+[[nodiscard]] enum err object_restore(struct apply *a, enum row_object kind, struct value backup_row);
 
 /* Deduplication and audit log */
 
 /* Gets the cached result for the command's client and sequence number, or
  * returns ERR_NOTFOUND. */
-MUST_CHECK enum err dedup_get(struct apply *a, const struct state_command *c,
+[[nodiscard]] enum err dedup_get(struct apply *a, const struct state_command *c,
     struct state_result *ret);
 
 /* Caches a command's result and evicts old ones. */
-MUST_CHECK enum err dedup_put(struct apply *a, const struct state_command *c,
+[[nodiscard]] enum err dedup_put(struct apply *a, const struct state_command *c,
     const struct state_result *result);
 
 /* Appends an audit entry for the command, whose encoding is `bytes`. */
-MUST_CHECK enum err audit_put(struct apply *a, const struct state_command *c, struct str bytes);
+[[nodiscard]] enum err audit_put(struct apply *a, const struct state_command *c, struct str bytes);
 
 /* Computes the hash of an audit record, without its field `hash`. */
 void audit_hash(struct value record, unsigned char ret[SHA256_SIZE]);
@@ -469,13 +469,13 @@ void audit_hash(struct value record, unsigned char ret[SHA256_SIZE]);
 void audit_sum_add(unsigned char sum[SHA256_SIZE], struct str hash, int sign);
 /* Advances the audit log's clock before an audited command runs. Returns
  * ERR_LIMIT if there is no space for its record. */
-MUST_CHECK enum err audit_admit(struct apply *a, const struct state_command *c);
+[[nodiscard]] enum err audit_admit(struct apply *a, const struct state_command *c);
 /* Links `record` into the hash chain, stores it and deletes expired records. Call it after
  * audit_admit(). */
-MUST_CHECK enum err audit_append(struct apply *a, const struct state_command *c,
+[[nodiscard]] enum err audit_append(struct apply *a, const struct state_command *c,
     struct value record);
 /* Stores the audit log's accounting, after the entry's last command. */
-MUST_CHECK enum err audit_flush(struct apply *a);
+[[nodiscard]] enum err audit_flush(struct apply *a);
 
 struct state {
 	struct store *store;
@@ -496,5 +496,5 @@ struct state_view {
 
 /* Determines whether the name of `key`, without a namespace, already refers to an
  * object in another namespace of its region. */
-MUST_CHECK enum err short_name_is_taken(struct apply *a, enum row_object kind,
+[[nodiscard]] enum err short_name_is_taken(struct apply *a, enum row_object kind,
     const struct state_key *key, bool *ret);

@@ -159,7 +159,7 @@ count_regions(const struct check *c)
 	struct value regions = value_array(NULL, 0);
 	uint64_t n = 1;
 
-	IGNORE_RESULT(state_regions(c->view, c->arena, &regions, NULL));
+	(void)state_regions(c->view, c->arena, &regions, NULL);
 	for (uint32_t i = 0; i < regions.len; i++)
 		n += !str_eq(value_str(regions.items[i]), c->region);
 	return n;
@@ -187,8 +187,8 @@ namespace_share(uint64_t region_share, uint64_t used, uint64_t own)
 static void
 note_full_namespace(const struct check *c)
 {
-	IGNORE_RESULT(snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space),
-	    STR_FMT "/" STR_FMT, STR_ARG(c->region), STR_ARG(c->space)));
+	(void)snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space),
+	    STR_FMT "/" STR_FMT, STR_ARG(c->region), STR_ARG(c->space));
 }
 
 /* Sums the reservations within a scope. Only the rows of `resource` count, which may be NULL. */
@@ -273,7 +273,7 @@ prune_uploads(const struct check *c)
 		int64_t chunk_s = upload.space[0] == '\0' ? CHUNK_S : NAMESPACE_CHUNK_S;
 		struct row_blob blob;
 
-		IGNORE_RESULT(row_get(c->view->txn, STORE_UPLOAD, &key, c->arena, &row, NULL));
+		(void)row_get(c->view->txn, STORE_UPLOAD, &key, c->arena, &row, NULL);
 		row_blob_read(row, &blob);
 		if (!blob.known ?
 			!is_starting(quota, &upload) :
@@ -340,8 +340,8 @@ check_new_bytes(const struct check *c, uint64_t added)
 		    check_namespace_bytes(c, added,
 			MIN(share, c->capacity - MIN(c->capacity, total) + usage.bytes),
 			usage.bytes);
-	IGNORE_RESULT(snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space), STR_FMT,
-	    STR_ARG(c->region)));
+	(void)snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space), STR_FMT,
+	    STR_ARG(c->region));
 	return err_set(c->diag, ERR_LIMIT,
 	    "region " STR_FMT
 	    " would exceed its storage quota (%llu KiB used, quota %llu KiB): delete unused bundle "
@@ -401,7 +401,7 @@ check_upload(const struct check *c, const struct state_command *command,
 	struct pending_upload *upload;
 	enum err e;
 
-	IGNORE_RESULT(prune_uploads(c));
+	(void)prune_uploads(c);
 	args_put_chunk_read(command->args, &args);
 	for (size_t i = 0; i < quota->n_uploads; i++)
 		if (str_eq_c(args.sha256, quota->uploads[i].sha256))
@@ -415,11 +415,11 @@ check_upload(const struct check *c, const struct state_command *command,
 	upload = &quota->uploads[quota->n_uploads++];
 	*upload = (struct pending_upload){ .size = command->upload_size,
 		.started_ns = clock_mono_ns() };
-	IGNORE_RESULT(snprintf(upload->space, sizeof(upload->space), STR_FMT, STR_ARG(c->space)));
-	IGNORE_RESULT(snprintf(upload->region, sizeof(upload->region), STR_FMT,
-	    STR_ARG(c->region)));
-	IGNORE_RESULT(snprintf(upload->sha256, sizeof(upload->sha256), STR_FMT,
-	    STR_ARG(args.sha256)));
+	(void)snprintf(upload->space, sizeof(upload->space), STR_FMT, STR_ARG(c->space));
+	(void)snprintf(upload->region, sizeof(upload->region), STR_FMT,
+	    STR_ARG(c->region));
+	(void)snprintf(upload->sha256, sizeof(upload->sha256), STR_FMT,
+	    STR_ARG(args.sha256));
 	if (c->space.len != 0) /* It adds nothing, and only marks the first chunk as in flight. */
 		reserve(c, (struct quota_reservation){ .table = STATE_TABLE_VERSION }, reservation);
 	return OK;
@@ -454,14 +454,14 @@ find_old_row(const struct check *c, const struct resource *resource, const struc
 		const struct store_key key = key_from_grant(args->principal, args->region,
 		    args->namespace);
 
-		IGNORE_RESULT(row_get(c->view->txn, STORE_GRANT, &key, c->arena, &row, NULL));
+		(void)row_get(c->view->txn, STORE_GRANT, &key, c->arena, &row, NULL);
 		return row;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
 		if (parts[i].len != 0)
 			name = arena_printf(c->arena, "%s%s" STR_FMT, name,
 			    name[0] == '\0' ? "" : "/", STR_ARG(parts[i]));
-	IGNORE_RESULT(state_get(c->view, resource->table, str_from_c(name), c->arena, &row, NULL));
+	(void)state_get(c->view, resource->table, str_from_c(name), c->arena, &row, NULL);
 	return row;
 }
 
@@ -525,13 +525,13 @@ count_by_region(struct check c, const struct resource *resource, struct value re
 		c.region = value_str(regions.items[i]);
 		usage.rows = 0;
 		if (resource->by_region)
-			IGNORE_RESULT(add_usage(&c, resource->store, true, STR(""), &usage));
+			(void)add_usage(&c, resource->store, true, STR(""), &usage);
 		counts[i] = usage.rows;
-		IGNORE_RESULT(map_put(&by_name, c.region, &counts[i]));
+		(void)map_put(&by_name, c.region, &counts[i]);
 	}
 	c.row_counts = &by_name;
 	if (!resource->by_region)
-		IGNORE_RESULT(add_usage(&c, resource->store, false, STR(""), &usage));
+		(void)add_usage(&c, resource->store, false, STR(""), &usage);
 	map_fini(&by_name);
 	return usage.expired;
 }

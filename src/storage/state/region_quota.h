@@ -42,7 +42,7 @@ struct region_quota {
  * above its fair_share() of a table or of `capacity` bytes, or ERR_BUSY if the region has too
  * many uploads. `arena` is scratch space. Otherwise `reservation` counts until it is released,
  * and must not move. */
-MUST_CHECK enum err region_quota_check(struct region_quota *quota, struct state_view *view,
+[[nodiscard]] enum err region_quota_check(struct region_quota *quota, struct state_view *view,
     const struct state_command *command, uint64_t capacity, struct arena *arena,
     struct quota_reservation *reservation, struct diag *diag);
 

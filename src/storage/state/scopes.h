@@ -51,7 +51,7 @@ void scope_cursor_init(struct scope_cursor *cursor, struct store_txn *txn, enum 
     struct scope scope, enum scope_scan scan);
 
 /* Gets the next row, or returns ERR_NOTFOUND at the end. */
-MUST_CHECK enum err scope_cursor_next(struct scope_cursor *cursor, struct str *ret_key,
+[[nodiscard]] enum err scope_cursor_next(struct scope_cursor *cursor, struct str *ret_key,
     struct str *ret_value, struct diag *diag);
 
 /* Ends a scan. */
@@ -69,11 +69,11 @@ struct scope_limits {
 const struct scope_limits *scope_limits(struct scope scope);
 
 /* Counts the rows of a namespace. For another scope, it counts those of "*" and all regions. */
-MUST_CHECK enum err scope_count_rows(struct store_txn *txn, enum store_table table,
+[[nodiscard]] enum err scope_count_rows(struct store_txn *txn, enum store_table table,
     struct scope scope, uint64_t *ret, struct diag *diag);
 
 /* Returns ERR_LIMIT if the quota is reached, or if that count is `max`. `label` names the rows. */
-MUST_CHECK enum err scope_check_insert(struct apply *a, enum store_table table, struct scope scope,
+[[nodiscard]] enum err scope_check_insert(struct apply *a, enum store_table table, struct scope scope,
     uint64_t max, const char *label);
 
 /* Namespaces and version numbers */
@@ -83,24 +83,24 @@ MUST_CHECK enum err scope_check_insert(struct apply *a, enum store_table table, 
 
 /* Registers a namespace and its region, or returns ERR_LIMIT. It does nothing for another scope.
  * It writes, so it must be a command's last check. */
-MUST_CHECK enum err namespace_ensure(struct apply *a, struct scope scope);
+[[nodiscard]] enum err namespace_ensure(struct apply *a, struct scope scope);
 
 /* Does the same, and also creates the stream of a region or of "*". */
-MUST_CHECK enum err scope_ensure(struct apply *a, struct scope scope);
+[[nodiscard]] enum err scope_ensure(struct apply *a, struct scope scope);
 
 /* Gets a number that is at least that of each bundle version that was deleted in the scope. */
-MUST_CHECK enum err scope_deleted_version(struct apply *a, struct scope scope, uint64_t *ret);
+[[nodiscard]] enum err scope_deleted_version(struct apply *a, struct scope scope, uint64_t *ret);
 
 /* Raises that number in a scope that has had a bundle. */
-MUST_CHECK enum err scope_raise_deleted_version(struct apply *a, struct scope scope,
+[[nodiscard]] enum err scope_raise_deleted_version(struct apply *a, struct scope scope,
     uint64_t version);
 
 /* Raises the number of a namespace after a restore, if its region still exists. */
-MUST_CHECK enum err namespace_restore_version(struct apply *a, struct scope scope,
+[[nodiscard]] enum err namespace_restore_version(struct apply *a, struct scope scope,
     uint64_t version);
 
 /* Deletes the histories of a scope's deleted documents, and the record of its last delivery. */
-MUST_CHECK enum err scope_delete_remains(struct apply *a, struct scope scope);
+[[nodiscard]] enum err scope_delete_remains(struct apply *a, struct scope scope);
 
 /* Deletes those remains and the registration of each namespace in an empty region. */
-MUST_CHECK enum err namespaces_delete(struct apply *a, struct str region);
+[[nodiscard]] enum err namespaces_delete(struct apply *a, struct str region);

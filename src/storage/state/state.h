@@ -30,7 +30,6 @@
  * called on one thread. Views may be used on any thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/name_validation.h"
@@ -141,21 +140,21 @@ struct state_key {
 
 /* Parses REGION/NAMESPACE/KIND/NAME. Each part has 1 to 63 letters, digits,
  * `-`, `_` or `.`. Returns ERR_INVAL, naming the invalid part. */
-MUST_CHECK enum err state_key_parse(struct str text, struct state_key *ret_key, struct diag *diag);
+[[nodiscard]] enum err state_key_parse(struct str text, struct state_key *ret_key, struct diag *diag);
 /* Parses a key and checks that its kind is "circuit" exactly if `kind` is
  * ROW_CIRCUIT. */
-MUST_CHECK enum err state_object_key(struct str text, enum row_object kind,
+[[nodiscard]] enum err state_object_key(struct str text, enum row_object kind,
     struct state_key *ret_key, struct diag *diag);
 /* Validates one part of a key, allowing "*" if `star` is set. `label` names it
  * in the error. */
-MUST_CHECK enum err state_name_check(struct str name, const char *label, bool star,
+[[nodiscard]] enum err state_name_check(struct str name, const char *label, bool star,
     struct diag *diag);
 
 /* Validates "*", a region, or a namespace of one region. */
-MUST_CHECK enum err state_scope_check(struct scope scope, struct diag *diag);
+[[nodiscard]] enum err state_scope_check(struct scope scope, struct diag *diag);
 
 /* Validates a document path: 1 to STATE_DATA_PARTS_MAX names separated by slashes. */
-MUST_CHECK enum err state_path_check(struct str path, struct diag *diag);
+[[nodiscard]] enum err state_path_check(struct str path, struct diag *diag);
 
 /* Prefixes of the users and groups of an OIDC provider. The names of
  * certificates and local users cannot contain a colon. */
@@ -171,7 +170,7 @@ bool state_principal_is_oidc(struct str principal);
 
 /* Validates a principal: a certificate name ("ann") or a local user of a member
  * ("root@1"). */
-MUST_CHECK enum err state_principal_check(struct str principal, struct diag *diag);
+[[nodiscard]] enum err state_principal_check(struct str principal, struct diag *diag);
 
 /* Returns true once a decision or override has set the replica count. Until
  * then the spec's `replicas` applies. */
@@ -226,11 +225,11 @@ void state_command_scan_format(const struct state_command *command, struct forma
 
 /* Validates a command and appends its encoding to `out`. Returns ERR_INVAL or
  * ERR_LIMIT. Specs are validated separately. */
-MUST_CHECK enum err state_command_encode(const struct state_command *command, struct buf *out,
+[[nodiscard]] enum err state_command_encode(const struct state_command *command, struct buf *out,
     struct diag *diag);
 /* Decodes a command, and checks what its handler relies on. The result borrows from `bytes` and
  * `arena`. Returns ERR_VERSION for an unknown command or argument. */
-MUST_CHECK enum err state_command_decode(struct arena *arena, struct str bytes,
+[[nodiscard]] enum err state_command_decode(struct arena *arena, struct str bytes,
     struct state_command *ret, struct diag *diag);
 
 #define STATE_SUBJECT_NONE UINT64_C(0)
@@ -272,7 +271,7 @@ struct state;
 
 /* Opens or creates the state in `dir`. Fails like store_open(), and with ERR_VERSION if
  * this version does not support the cluster format. */
-MUST_CHECK enum err state_open(const char *dir, const struct store_options *options,
+[[nodiscard]] enum err state_open(const char *dir, const struct store_options *options,
     struct state **ret_state, struct diag *diag);
 
 /* Closes the state and discards uncommitted entries. Accepts NULL. */
@@ -339,12 +338,12 @@ void state_results_free(struct state_results *results);
  * several entries may share it. The caller frees the results. Every error is
  * fatal and aborts the transaction: ERR_VERSION for an entry that needs a
  * newer version, ERR_CORRUPT or ERR_IO. */
-MUST_CHECK enum err state_apply(struct state *state, uint64_t index, uint64_t term,
+[[nodiscard]] enum err state_apply(struct state *state, uint64_t index, uint64_t term,
     struct str entry, struct state_results **ret_results, struct diag *diag);
 /* Commits the entries applied since the last call, if any. */
-MUST_CHECK enum err state_commit(struct state *state, struct diag *diag);
+[[nodiscard]] enum err state_commit(struct state *state, struct diag *diag);
 /* Makes committed entries durable, as store_sync() does. */
-MUST_CHECK enum err state_sync(struct state *state, struct diag *diag);
+[[nodiscard]] enum err state_sync(struct state *state, struct diag *diag);
 
 /* Queries */
 
@@ -354,7 +353,7 @@ struct state_view;
 struct state_access;
 
 /* Opens a view of the last committed state. */
-MUST_CHECK enum err state_view_open(struct state *state, struct state_view **ret_view,
+[[nodiscard]] enum err state_view_open(struct state *state, struct state_view **ret_view,
     struct diag *diag);
 
 /* Closes a view. Accepts NULL. */
@@ -373,7 +372,7 @@ struct state_status {
 };
 
 /* Reads the view's applied index, revision, format, size and hash. */
-MUST_CHECK enum err state_status(struct state_view *view, struct state_status *ret,
+[[nodiscard]] enum err state_status(struct state_view *view, struct state_status *ret,
     struct diag *diag);
 
 /* Tables that can be queried. The files in api/row define their rows.
@@ -401,28 +400,28 @@ enum state_table {
 };
 
 /* Gets one row. Returns ERR_NOTFOUND, naming the object. */
-MUST_CHECK enum err state_get(struct state_view *view, enum state_table table, struct str key,
+[[nodiscard]] enum err state_get(struct state_view *view, enum state_table table, struct str key,
     struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Gets one row of a table whose rows belong to a scope. `name` is the path of a document or the
  * name of a signing key, and empty for an active bundle, a bundle source and a scope's settings.
  * Returns ERR_NOTFOUND, naming the object. */
-MUST_CHECK enum err state_get_in_scope(struct state_view *view, enum state_table table,
+[[nodiscard]] enum err state_get_in_scope(struct state_view *view, enum state_table table,
     struct scope scope, struct str name, struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Gets a stored bundle version, or returns ERR_NOTFOUND. */
-MUST_CHECK enum err state_get_version(struct state_view *view, struct scope scope, uint64_t version,
+[[nodiscard]] enum err state_get_version(struct state_view *view, struct scope scope, uint64_t version,
     struct arena *arena, struct row_version *ret, struct diag *diag);
 
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */
-MUST_CHECK enum err state_find_same_name(struct state_view *view, enum state_table table,
+[[nodiscard]] enum err state_find_same_name(struct state_view *view, enum state_table table,
     struct str key, struct arena *arena, struct str *ret_key, struct diag *diag);
 
 /* Finds the one target or circuit that matches `pattern`, in which region,
  * namespace and kind may be "*". Returns ERR_NOTFOUND with a suggestion, or
  * ERR_CONFLICT if several match. */
-MUST_CHECK enum err state_find(struct state_view *view, enum state_table table, struct str pattern,
+[[nodiscard]] enum err state_find(struct state_view *view, enum state_table table, struct str pattern,
     struct arena *arena, struct str *ret_key, struct diag *diag);
 
 /* One page of query results. */
@@ -444,12 +443,12 @@ struct state_list_query {
 	bool newest_first;
 };
 /* Lists one page of rows in key order. Returns ERR_INVAL for an invalid cursor. */
-MUST_CHECK enum err state_list_page(struct state_view *view, enum state_table table,
+[[nodiscard]] enum err state_list_page(struct state_view *view, enum state_table table,
     const struct state_list_query *query, struct arena *arena, struct state_page *ret,
     struct diag *diag);
 /* Lists like state_list_page(), but returns only the rows. A NULL `query` selects all rows,
  * including those of namespaces. */
-MUST_CHECK enum err state_list(struct state_view *view, enum state_table table,
+[[nodiscard]] enum err state_list(struct state_view *view, enum state_table table,
     const struct state_list_query *query, struct arena *arena, struct value *ret,
     struct diag *diag);
 
@@ -465,29 +464,29 @@ struct state_decision_query {
 	bool only_changes; /* omit the decisions that kept a target's size */
 };
 /* Lists one page of decisions, newest first by default. */
-MUST_CHECK enum err state_decisions_page(struct state_view *view,
+[[nodiscard]] enum err state_decisions_page(struct state_view *view,
     const struct state_decision_query *query, struct arena *arena, struct state_page *ret,
     struct diag *diag);
 /* Lists like state_decisions_page(), but returns only the rows. */
-MUST_CHECK enum err state_decisions(struct state_view *view,
+[[nodiscard]] enum err state_decisions(struct state_view *view,
     const struct state_decision_query *query, struct arena *arena, struct value *ret,
     struct diag *diag);
 
 /* Lists, in `arena`, the active bundles and the documents of all scopes that overlap `scope`. The
  * view's access has no effect. */
-MUST_CHECK enum err state_catalog(struct state_view *view, struct scope scope, struct arena *arena,
+[[nodiscard]] enum err state_catalog(struct state_view *view, struct scope scope, struct arena *arena,
     struct catalog *ret, struct diag *diag);
 /* Appends up to `max` bytes of a stored bundle or document from `offset`, and
  * stores its total size. Returns ERR_NOTFOUND for an unknown blob or an offset
  * past its end. */
-MUST_CHECK enum err state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
+[[nodiscard]] enum err state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
     size_t max, struct buf *out, uint64_t *ret_size, struct diag *diag);
 /* Appends the JSON of a STATE_TABLE_DATA row. Returns ERR_NOTFOUND if it has
  * not been fetched yet. */
-MUST_CHECK enum err state_data_read(struct state_view *view, struct value row, struct buf *out,
+[[nodiscard]] enum err state_data_read(struct state_view *view, struct value row, struct buf *out,
     struct diag *diag);
 /* Lists the names of the regions that have a stream, excluding "*". */
-MUST_CHECK enum err state_regions(struct state_view *view, struct arena *arena, struct value *ret,
+[[nodiscard]] enum err state_regions(struct state_view *view, struct arena *arena, struct value *ret,
     struct diag *diag);
 
 /* Access control */
@@ -499,7 +498,7 @@ struct state_access {
 };
 
 /* Adds the bindings of the user or group `name`, allocated in `arena`. */
-MUST_CHECK enum err state_access_add(struct state_view *view, struct str name, struct arena *arena,
+[[nodiscard]] enum err state_access_add(struct state_view *view, struct str name, struct arena *arena,
     struct state_access *access, struct diag *diag);
 
 /* Returns the highest enum row_role that covers a namespace, or STATE_NO_ROLE.
@@ -535,7 +534,7 @@ void state_view_ignore_stops(struct state_view *view);
  * stack, or the top of the stack if `wanted` is 0. The version is not `known` if the scope would
  * return to having no bundle. Returns ERR_NOTFOUND if there is no such version, and
  * ERR_REFUSED for any other. */
-MUST_CHECK enum err state_rollback_version(struct state_view *view, const struct row_active *active,
+[[nodiscard]] enum err state_rollback_version(struct state_view *view, const struct row_active *active,
     uint64_t wanted, struct arena *arena, struct row_version *ret, struct diag *diag);
 
 /* Returns true if the client's command `seq` was applied, so that proposing it
@@ -559,12 +558,12 @@ struct state_audit_chain {
 
 /* Verifies the next record, which is untrusted, and adds it to the chain.
  * Ignores a repetition of the last one. Returns ERR_CORRUPT with its number. */
-MUST_CHECK enum err state_audit_chain_add(struct state_audit_chain *chain, struct value record,
+[[nodiscard]] enum err state_audit_chain_add(struct state_audit_chain *chain, struct value record,
     struct diag *diag);
 /* Verifies the stored audit log. Returns ERR_CORRUPT if a record was altered or
  * removed other than by retention, or if no record has the hash `anchor`, which
  * may be empty. */
-MUST_CHECK enum err state_audit_verify(struct state_view *view, struct str anchor,
+[[nodiscard]] enum err state_audit_verify(struct state_view *view, struct str anchor,
     struct state_audit_chain *ret, struct diag *diag);
 /* Returns the number that the next audit record gets. */
 uint64_t state_audit_next(const struct state_view *view);
@@ -573,7 +572,7 @@ uint64_t state_audit_next(const struct state_view *view);
 
 /* Gets the latest revision of a region's stream. A region without objects,
  * bundles or documents of its own follows the stream of "*". */
-MUST_CHECK enum err state_stream_revision(struct state_view *view, struct str region,
+[[nodiscard]] enum err state_stream_revision(struct state_view *view, struct str region,
     uint64_t *ret_revision, struct diag *diag);
 
 struct state_feed_query {
@@ -598,7 +597,7 @@ struct state_feed {
  * snapshot if that position is unknown or compacted. Pages may come from
  * different views; concurrent changes follow in later pages. Returns
  * ERR_CONFLICT if the subscriber must start over. */
-MUST_CHECK enum err state_feed(struct state_view *view, const struct state_feed_query *query,
+[[nodiscard]] enum err state_feed(struct state_view *view, const struct state_feed_query *query,
     struct arena *arena, struct state_feed *ret, struct diag *diag);
 
 struct state_feed_digest {
@@ -607,7 +606,7 @@ struct state_feed_digest {
 };
 /* Computes the digest that a subscriber of `region` or of its summary feed must have. Reads
  * all its rows. */
-MUST_CHECK enum err state_feed_digest(struct state_view *view, struct str region, bool summary,
+[[nodiscard]] enum err state_feed_digest(struct state_view *view, struct str region, bool summary,
     struct state_feed_digest *ret, struct diag *diag);
 
 struct state_change_query {
@@ -619,7 +618,7 @@ struct state_change_query {
  * [{revision, region, kind, key, value}] with current values (null if deleted).
  * The next call continues from `ret_revision`. Returns ERR_NOTFOUND if the
  * range was compacted. */
-MUST_CHECK enum err state_changes(struct state_view *view, const struct state_change_query *query,
+[[nodiscard]] enum err state_changes(struct state_view *view, const struct state_change_query *query,
     struct arena *arena, struct value *ret, uint64_t *ret_revision, struct diag *diag);
 
 /* Backups */
@@ -637,31 +636,31 @@ struct state_backup { /* summary of a written backup */
 };
 /* Streams a backup of the view to `sink`, stopping at the sink's first error.
  * `cluster` is this cluster's id. */
-MUST_CHECK enum err state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
+[[nodiscard]] enum err state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
     void *data, struct state_backup *ret, struct diag *diag);
 /* Verifies that a backup could be restored into an empty state. Returns ERR_INVAL or ERR_VERSION.
  * Also looks for the format that it needs, like format_scan(), even if it fails afterward. */
-MUST_CHECK enum err state_verify_backup(struct str file, struct format_addition *need,
+[[nodiscard]] enum err state_verify_backup(struct str file, struct format_addition *need,
     struct diag *diag);
 /* Likewise verifies STATE_RESTORE_BLOB, given the arguments of restore_backup. The leader must do
  * so before it proposes that command, which relies on it. */
-MUST_CHECK enum err state_verify_restore(struct state_view *view, struct value args,
+[[nodiscard]] enum err state_verify_restore(struct state_view *view, struct value args,
     struct format_addition *need, struct diag *diag);
 /* Gets the ids of the clusters that this state was restored from, as an array
  * of strings. */
-MUST_CHECK enum err state_ancestor_clusters(struct state_view *view, struct arena *arena,
+[[nodiscard]] enum err state_ancestor_clusters(struct state_view *view, struct arena *arena,
     struct value *ret, struct diag *diag);
 
 /* Snapshots */
 
 /* Recomputes the state hash from every row. Returns ERR_CORRUPT on a mismatch. */
-MUST_CHECK enum err state_verify(struct state_view *view, struct diag *diag);
+[[nodiscard]] enum err state_verify(struct state_view *view, struct diag *diag);
 /* Appends a snapshot of the view to `out`. */
-MUST_CHECK enum err state_dump(struct state_view *view, struct buf *out, struct diag *diag);
+[[nodiscard]] enum err state_dump(struct state_view *view, struct buf *out, struct diag *diag);
 
 /* Verifies a snapshot against its hash, without needing a view. Returns
  * ERR_CORRUPT on a mismatch. */
-MUST_CHECK enum err state_check_dump(struct str dump, struct diag *diag);
+[[nodiscard]] enum err state_check_dump(struct str dump, struct diag *diag);
 /* Replaces the state with a snapshot, after waiting for all views to close. On
  * ERR_CORRUPT the old state stays in use. Returns ERR_VERSION like state_open(). */
-MUST_CHECK enum err state_restore(struct state *state, struct str dump, struct diag *diag);
+[[nodiscard]] enum err state_restore(struct state *state, struct str dump, struct diag *diag);

@@ -127,7 +127,7 @@ changes_push(struct changes *changes, struct arena *arena, const struct feed_row
 		changes->v.items[*index] = VALUE_UNDEF;
 	} else {
 		index = arena_alloc(arena, sizeof(*index));
-		IGNORE_RESULT(map_put(&changes->last, name, index));
+		(void)map_put(&changes->last, name, index);
 	}
 	*index = changes->v.n;
 	avec_push(arena, &changes->v,

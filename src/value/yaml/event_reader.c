@@ -96,7 +96,7 @@ yaml_is_merge(const struct yaml_reader *r)
 	    strcmp((const char *)r->event.data.scalar.value, "<<") == 0;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_alias(struct yaml_reader *r, union yaml_result *ret)
 {
 	const struct anchor *anchor;
@@ -124,7 +124,7 @@ read_alias(struct yaml_reader *r, union yaml_result *ret)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_content(struct yaml_reader *r, union yaml_result *ret)
 {
 	bool mapping = r->event.type == YAML_MAPPING_START_EVENT;
@@ -158,7 +158,7 @@ yaml_read(struct yaml_reader *r, union yaml_result *ret)
 		return read_content(r, ret);
 	anchor = arena_zalloc(r->arena, sizeof(*anchor));
 	name = arena_strdup(r->arena, name);
-	IGNORE_RESULT(map_put(&r->anchors, str_from_c(name), anchor));
+	(void)map_put(&r->anchors, str_from_c(name), anchor);
 	r->deepest = r->depth;
 	e = read_content(r, ret);
 	if (e != OK)
@@ -169,7 +169,7 @@ yaml_read(struct yaml_reader *r, union yaml_result *ret)
 }
 
 /* Builds an array of the documents that start at the current event. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_documents(struct yaml_reader *r, union yaml_result *ret)
 {
 	VEC(struct value) documents = { 0 };
@@ -190,7 +190,7 @@ read_documents(struct yaml_reader *r, union yaml_result *ret)
 }
 
 /* Reads the stream. Without `all_documents`, builds at most one document. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_stream(struct yaml_reader *r, union yaml_result *ret)
 {
 	enum err e = yaml_next(r);

@@ -46,16 +46,16 @@ struct yaml_reader {
 
 /* Reads the first document, or leaves `*ret` unchanged if there is none.
  * Returns ERR_SYNTAX or ERR_LIMIT. */
-MUST_CHECK enum err yaml_read_text(struct yaml_reader *r, struct str text, union yaml_result *ret);
+[[nodiscard]] enum err yaml_read_text(struct yaml_reader *r, struct str text, union yaml_result *ret);
 
 /* Advances to the next event, or returns ERR_SYNTAX. */
-MUST_CHECK enum err yaml_next(struct yaml_reader *r);
+[[nodiscard]] enum err yaml_next(struct yaml_reader *r);
 /* Builds the node that starts at the current event, resolving anchors and aliases. */
-MUST_CHECK enum err yaml_read(struct yaml_reader *r, union yaml_result *ret);
+[[nodiscard]] enum err yaml_read(struct yaml_reader *r, union yaml_result *ret);
 /* Returns true if the current event is the merge key `<<`. */
 bool yaml_is_merge(const struct yaml_reader *r);
 /* Records an error at the current event and returns `e`. */
-MUST_CHECK enum err yaml_fail(struct yaml_reader *r, enum err e, const char *message);
+[[nodiscard]] enum err yaml_fail(struct yaml_reader *r, enum err e, const char *message);
 
 /* -- Scalar resolution ----------------------------------------------------- */
 
@@ -67,6 +67,6 @@ struct yaml_scalar {
 	struct value value; /* undefined for infinity and NaN */
 };
 /* Resolves the current scalar event with the reader's schema. */
-MUST_CHECK enum err yaml_scalar(struct yaml_reader *r, struct yaml_scalar *ret);
+[[nodiscard]] enum err yaml_scalar(struct yaml_reader *r, struct yaml_scalar *ret);
 /* Appends a non-string scalar as Go formats a map key. */
 void yaml_key_text(const struct yaml_scalar *scalar, struct buf *out);

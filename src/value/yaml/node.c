@@ -75,7 +75,7 @@ has_key(const struct nodes *nodes, struct str text)
 
 /* Adds the pairs of a mapping, or of a sequence of mappings, whose keys are not
  * yet in `to`. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 merge(struct yaml_reader *r, const struct yaml_node *from, bool listed, struct nodes *to)
 {
 	enum err e = OK;
@@ -99,7 +99,7 @@ merge(struct yaml_reader *r, const struct yaml_node *from, bool listed, struct n
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 build_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 {
 	yaml_event_type_t end = mapping ? YAML_MAPPING_END_EVENT : YAML_SEQUENCE_END_EVENT;
@@ -255,10 +255,10 @@ struct walk {
 	unsigned lenient; /* enclosing untyped mappings, where Go accepts any key */
 };
 
-static MUST_CHECK enum err walk_value(struct walk *w, const struct yaml_node *node,
+[[nodiscard]] static enum err walk_value(struct walk *w, const struct yaml_node *node,
     struct value *ret);
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 walk_sequence(struct walk *w, const struct yaml_node *node, struct value *ret)
 {
 	struct value *items = arena_array(w->arena, node->n, sizeof(*items));
@@ -275,7 +275,7 @@ walk_sequence(struct walk *w, const struct yaml_node *node, struct value *ret)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 fail_key(struct walk *w)
 {
 	struct buf text = { 0 };
@@ -287,7 +287,7 @@ fail_key(struct walk *w)
 	return ERR_SYNTAX;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 walk_mapping(struct walk *w, const struct yaml_node *node, struct value *ret)
 {
 	struct value_pair *pairs = arena_array(w->arena, node->n / 2, sizeof(*pairs));

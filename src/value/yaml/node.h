@@ -19,7 +19,7 @@ struct yaml_node {
 /* Parses the first document; `*ret` is NULL if there is none. Nodes are
  * allocated in `scratch` and their texts and values in `arena`, which may be
  * one arena. On error, `*ret_error` is yaml.v3's message ("yaml: line 2: ..."). */
-MUST_CHECK enum err yaml_node_read(struct arena *arena, struct arena *scratch, struct str text,
+[[nodiscard]] enum err yaml_node_read(struct arena *arena, struct arena *scratch, struct str text,
     struct yaml_node **ret, const char **ret_error);
 
 /* Appends "line 3: mapping key ... already defined at line 2" for each
@@ -31,5 +31,5 @@ bool yaml_node_report_duplicates(const struct yaml_node *mapping, struct buf *er
  * "invalid map key type(s): a/b"; in deeper ones it becomes a string. Duplicate
  * keys are appended to `errors`. Returns ERR_SYNTAX with `*ret_error` in
  * `arena`. */
-MUST_CHECK enum err yaml_node_value(struct arena *arena, const struct yaml_node *node, bool typed,
+[[nodiscard]] enum err yaml_node_value(struct arena *arena, const struct yaml_node *node, bool typed,
     struct value *ret, struct buf *errors, const char **ret_error);

@@ -124,7 +124,7 @@ core_number(struct str s, struct buf *out)
 	return end == s.len;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 core_plain(struct yaml_reader *r, struct yaml_scalar *ret)
 {
 	struct buf text = { 0 };
@@ -142,7 +142,7 @@ core_plain(struct yaml_reader *r, struct yaml_scalar *ret)
 	return e == OK ? OK : yaml_fail(r, e, diag.text);
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 core_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 {
 	const char *tag = (const char *)r->event.data.scalar.tag;
@@ -197,7 +197,7 @@ go_double(struct arena *arena, double d)
 	int n = 0, exp, len;
 
 	do
-		IGNORE_RESULT(snprintf(digits, sizeof(digits), "%.*e", n, d));
+		(void)snprintf(digits, sizeof(digits), "%.*e", n, d);
 	while (strtod(digits, NULL) != d && n++ < 16);
 	exp = atoi(strchr(digits, 'e') + 1);
 	*strchr(digits, 'e') = '\0';
@@ -266,7 +266,7 @@ yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 		return;
 	}
 	do
-		IGNORE_RESULT(snprintf(digits, sizeof(digits), "%.*e", n, (double)f));
+		(void)snprintf(digits, sizeof(digits), "%.*e", n, (double)f);
 	while (strtof(digits, NULL) != f && n++ < 9);
 	exp = atoi(strchr(digits, 'e') + 1);
 	if (exp < -4 || exp >= 6)
@@ -366,7 +366,7 @@ go_plain(struct arena *arena, struct yaml_scalar *scalar)
 	scalar->is_text = true;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 go_binary(struct yaml_reader *r, struct yaml_scalar *scalar)
 {
 	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -412,7 +412,7 @@ is_resolved(const char *tag)
 }
 
 /* Resolves a tagged scalar. An unknown tag yields a string. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 go_tagged(struct yaml_reader *r, const char *tag, struct yaml_scalar *ret)
 {
 	if (strcmp(tag, "!!binary") == 0)
@@ -429,7 +429,7 @@ go_tagged(struct yaml_reader *r, const char *tag, struct yaml_scalar *ret)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 go_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 {
 	const char *tag = (const char *)r->event.data.scalar.tag;

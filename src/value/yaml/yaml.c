@@ -42,7 +42,7 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 
 /* -- Collections ----------------------------------------------------------- */
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 pop_items(struct yaml_reader *r, size_t base, void *ret_items)
 {
 	return value_stack_pop(r->arena, &r->stack, base, ret_items) ?
@@ -50,7 +50,7 @@ pop_items(struct yaml_reader *r, size_t base, void *ret_items)
 	    yaml_fail(r, ERR_LIMIT, "the value needs too much memory");
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 build_sequence(struct yaml_reader *r, struct value *ret)
 {
 	size_t base = r->stack.n, n;
@@ -77,7 +77,7 @@ build_sequence(struct yaml_reader *r, struct value *ret)
 }
 
 /* Converts a scalar key to a string. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 key_value(struct yaml_reader *r, const struct yaml_scalar *scalar, struct value *ret)
 {
 	struct buf text = { 0 };
@@ -99,7 +99,7 @@ key_value(struct yaml_reader *r, const struct yaml_scalar *scalar, struct value 
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 build_key(struct yaml_reader *r, struct value *ret)
 {
 	struct yaml_scalar scalar = { .tag = "!!int" };
@@ -126,7 +126,7 @@ struct merges {
 	size_t n;
 };
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 add_merge(struct yaml_reader *r, struct value v, struct merges *merges)
 {
 	if (v.tag == VALUE_ARRAY) {
@@ -152,7 +152,7 @@ add_merge(struct yaml_reader *r, struct value v, struct merges *merges)
 
 /* Merges by placing the mapping's own `n` pairs last, because the last
  * duplicate key wins. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 merge(struct yaml_reader *r, const struct merges *merges, struct value_pair *pairs, size_t n,
     struct value *ret)
 {
@@ -177,7 +177,7 @@ merge(struct yaml_reader *r, const struct merges *merges, struct value_pair *pai
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 build_pair(struct yaml_reader *r, struct merges *merges)
 {
 	bool merged = yaml_is_merge(r);
@@ -198,7 +198,7 @@ build_pair(struct yaml_reader *r, struct merges *merges)
 	return OK;
 }
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 build_mapping(struct yaml_reader *r, struct value *ret)
 {
 	size_t base = r->stack.n, n;
@@ -229,7 +229,7 @@ build_mapping(struct yaml_reader *r, struct value *ret)
 }
 
 /* Checks a collection's tag. Go ignores these tags. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 check_tag(struct yaml_reader *r, const yaml_char_t *tag, const char *allowed)
 {
 	if (r->go_compat || tag == NULL || strcmp((const char *)tag, "!") == 0 ||
@@ -253,7 +253,7 @@ build_collection(struct yaml_reader *r, bool mapping, union yaml_result *ret)
 
 static const struct yaml_builder values = { build_scalar, build_collection };
 
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 read_value(struct yaml_reader *r, struct str text, struct value *ret)
 {
 	union yaml_result result = { .value = VALUE_NIL };

@@ -16,16 +16,16 @@ enum {
  * Rejects aliases, non-core tags, infinity, NaN, conflicting duplicate keys and
  * further documents. `file` is only for `diag` and may be NULL. Returns
  * ERR_SYNTAX or ERR_LIMIT. */
-MUST_CHECK enum err yaml_to_value(struct arena *arena, struct str text, const char *file,
+[[nodiscard]] enum err yaml_to_value(struct arena *arena, struct str text, const char *file,
     struct value *ret, struct diag *diag);
 /* Parses YAML as OPA does. Returns the first document and only validates later
  * ones. The last duplicate key wins, merge keys and aliases are expanded,
  * unknown tags are ignored, and numbers beyond 64-bit integers become doubles.
  * Errors use Go's messages, which include the line. */
-MUST_CHECK enum err yaml_to_data(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err yaml_to_data(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag);
 /* Works like yaml_to_data(), but returns an array of all documents. */
-MUST_CHECK enum err yaml_to_documents(struct arena *arena, struct str text, struct value *ret,
+[[nodiscard]] enum err yaml_to_documents(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag);
 /* Returns the line of the mapping key at `path`, or of its longest existing
  * prefix, for error messages. Returns 0 if unknown. */

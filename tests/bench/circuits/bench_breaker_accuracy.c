@@ -136,9 +136,9 @@ report_second(struct simulation *p, int64_t second)
 		bucket.sums.requests = (uint64_t)p->pending[a];
 		p->pending[a] -= (double)bucket.sums.requests;
 		bucket.sums.errors = count_failures(&p->rng, bucket.sums.requests, share);
-		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
+		(void)snprintf(name, sizeof(name), "agent%u", a);
 		report.agent = str_from_c(name);
-		IGNORE_RESULT(window_store_add(p->fleet, &report, BEGIN_S + second + 1));
+		(void)window_store_add(p->fleet, &report, BEGIN_S + second + 1);
 	}
 }
 

@@ -47,14 +47,14 @@ sequence_read(char *line, struct sequence *ret)
 	*ret = (struct sequence){ .n = 0 };
 	if (token == NULL || *token == '\0' || *token == '#')
 		return false;
-	IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", token));
+	(void)snprintf(ret->name, sizeof(ret->name), "%s", token);
 	while ((token = strsep(&line, " \n")) != NULL && *token != '\0' && ret->n < SEGMENTS_MAX) {
 		struct segment *s = &ret->segments[ret->n++];
 		long long seconds = 0;
 
 		*s = (struct segment){ 0 };
-		IGNORE_RESULT(sscanf(token, "%lld:%lf:%lf:%lf:%lf", &seconds, &s->rate, &s->failing,
-		    &s->slow, &s->outlier));
+		(void)sscanf(token, "%lld:%lf:%lf:%lf:%lf", &seconds, &s->rate, &s->failing,
+		    &s->slow, &s->outlier);
 		s->seconds = seconds;
 	}
 	return ret->n > 0;
@@ -97,7 +97,7 @@ get_int(struct value v, const char *name)
 {
 	int64_t i = 0;
 
-	IGNORE_RESULT(value_to_int64(get(v, name), &i));
+	(void)value_to_int64(get(v, name), &i);
 	return i;
 }
 
@@ -167,7 +167,7 @@ client_second(struct simulation *p, unsigned at, const struct segment *s, int64_
 		bucket.probes_ok += good;
 		bucket.probes_failed += !good;
 	}
-	IGNORE_RESULT(window_store_add(p->fleet, &report, BEGIN_S + second + 1));
+	(void)window_store_add(p->fleet, &report, BEGIN_S + second + 1);
 	return bucket.sums.rejected > 0;
 }
 
@@ -241,7 +241,7 @@ run(const struct policy *policy, const struct sequence *sequence, struct diag *d
 	for (i = 1; i <= TICK_LATE_S; i++)
 		p.rows[i] = p.rows[0];
 	for (i = 0; i < AGENTS; i++) {
-		IGNORE_RESULT(snprintf(p.clients[i].name, sizeof(p.clients[i].name), "a%u", i));
+		(void)snprintf(p.clients[i].name, sizeof(p.clients[i].name), "a%u", i);
 		p.clients[i].pending = (double)i / AGENTS;
 	}
 	if (e == OK)
@@ -277,7 +277,7 @@ main(int argc, char **argv)
 	if (e != OK)
 		fprintf(stderr, "bench_breaker_sequences: %s\n", diag.text);
 	if (file != NULL)
-		IGNORE_RESULT(fclose(file));
+		(void)fclose(file);
 	policy_free(policy);
 	arena_free(arena);
 	return e == OK ? 0 : 1;

@@ -51,14 +51,14 @@ sleep_until(int64_t at_ns)
 {
 	struct timespec at = { at_ns / NS_PER_S, at_ns % NS_PER_S };
 
-	IGNORE_RESULT(clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL));
+	(void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL);
 }
 
 static void
 client_disconnect(struct client *client)
 {
 	if (client->fd >= 0)
-		IGNORE_RESULT(close(client->fd));
+		(void)close(client->fd);
 	client->fd = -1;
 }
 
@@ -67,7 +67,7 @@ client_connect(struct client *client)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 
-	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s", client->socket));
+	(void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", client->socket);
 	client->fd = socket(AF_UNIX, SOCK_STREAM, 0);
 	return connect(client->fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
 }
@@ -128,8 +128,8 @@ client_check(struct client *client, const char *request, int64_t timeout_ns)
 {
 	char path[MESSAGE_MAX / 4], body[MESSAGE_MAX / 4];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "/v1/circuits/%s/check", client->circuit));
-	IGNORE_RESULT(snprintf(body, sizeof(body), "{\"request\": %s}", request));
+	(void)snprintf(path, sizeof(path), "/v1/circuits/%s/check", client->circuit);
+	(void)snprintf(body, sizeof(body), "{\"request\": %s}", request);
 	return client_post(client, path, body, timeout_ns) &&
 	    strstr(client->response, "\"allow\":true") != NULL;
 }
@@ -163,9 +163,9 @@ fail_until_open(struct client *client)
 	int64_t at = clock_mono_ns(), end = at + OPEN_S * NS_PER_S;
 	char failure[MESSAGE_MAX / 4];
 
-	IGNORE_RESULT(snprintf(failure, sizeof(failure),
+	(void)snprintf(failure, sizeof(failure),
 	    "{\"outcomes\": [{\"circuit\": \"%s\", \"ok\": false, \"duration_ms\": 1}]}",
-	    client->circuit));
+	    client->circuit);
 	for (; at < end; at += OPEN_STEP_MS * NS_PER_MS) {
 		sleep_until(at);
 		if (!client_check(client, "{}", OPEN_S * NS_PER_S))

@@ -138,9 +138,9 @@ main(int argc, char **argv)
 			if (atomic_load(&agents[i].revision) >= MAX(revision, 1))
 				i++;
 			else
-				IGNORE_RESULT(usleep(POLL_US));
+				(void)usleep(POLL_US);
 		puts("in sync");
-		IGNORE_RESULT(fflush(stdout));
+		(void)fflush(stdout);
 	}
 	_exit(0); /* The agents are not shut down cleanly. */
 }

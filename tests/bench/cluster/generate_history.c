@@ -64,7 +64,7 @@ report(struct generator *gen, size_t agent, int64_t minute)
 	struct metric_report report = { .epoch = 1, .seq = ++gen->seq, .buckets = buckets };
 	int64_t start_s = minute * BLOCK_MINUTE_S + BLOCK_MINUTE_S - 5;
 
-	IGNORE_RESULT(snprintf(name, sizeof(name), "node-%zu", agent));
+	(void)snprintf(name, sizeof(name), "node-%zu", agent);
 	report.agent = str_from_c(name);
 	for (size_t i = 0; i < gen->n; i++) {
 		struct metric_bucket *b = &buckets[report.n_buckets];
@@ -79,7 +79,7 @@ report(struct generator *gen, size_t agent, int64_t minute)
 		b->sums.errors = b->sums.requests / 500;
 		report.n_buckets++;
 	}
-	IGNORE_RESULT(window_store_add(gen->fleet, &report, start_s + 1));
+	(void)window_store_add(gen->fleet, &report, start_s + 1);
 	mem_free(buckets);
 }
 
@@ -94,9 +94,9 @@ add_block(struct generator *gen, int64_t minute, struct diag *diag)
 
 	for (size_t i = 0; i < AGENTS; i++)
 		report(gen, i, minute);
-	IGNORE_RESULT(window_store_write_block(gen->fleet, &span, false, &records));
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots/%d-%lld", gen->dir, BLOCK_MINUTE_S,
-	    (long long)(span.start_s - span.start_s % FILE_S)));
+	(void)window_store_write_block(gen->fleet, &span, false, &records);
+	(void)snprintf(path, sizeof(path), "%s/slots/%d-%lld", gen->dir, BLOCK_MINUTE_S,
+	    (long long)(span.start_s - span.start_s % FILE_S));
 	fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		e = err_errno(diag, path);
@@ -208,10 +208,10 @@ generate(struct generator *gen, int64_t minutes, struct diag *diag)
 	char path[4096];
 	enum err e;
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots", gen->dir));
+	(void)snprintf(path, sizeof(path), "%s/slots", gen->dir);
 	e = file_make_dirs(path, diag);
 	/* The existing history is newer than the generated one, so it is removed. */
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/history", gen->dir));
+	(void)snprintf(path, sizeof(path), "%s/history", gen->dir);
 	if (e == OK)
 		e = file_remove_tree(path, diag);
 	if (e == OK)
@@ -241,8 +241,8 @@ main(int argc, char **argv)
 	gen.fleet = window_store_new();
 	gen.keys = mem_calloc(gen.n, sizeof(*gen.keys));
 	for (size_t i = 0; i < gen.n; i++)
-		IGNORE_RESULT(snprintf(gen.keys[i], sizeof(gen.keys[i]), "eu/past/deployment/t-%zu",
-		    i));
+		(void)snprintf(gen.keys[i], sizeof(gen.keys[i]), "eu/past/deployment/t-%zu",
+		    i);
 	rng_seed(&gen.rng, 1);
 	e = generate(&gen, (int64_t)(days * DAY_MINUTES), &diag);
 	if (e != OK)

@@ -20,20 +20,20 @@ bool bench_fail(const char *context, const char *reason);
 
 /* Connects to the admin socket at `address`, or to HOST:PORT over mutual TLS if
  * `pki` is set, and queues the hello message. */
-MUST_CHECK bool bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki);
+[[nodiscard]] bool bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki);
 
 /* Closes the connection and frees its buffers. */
 void bench_conn_fini(struct bench_conn *conn);
 
 /* Encodes a message and queues it for sending. */
-MUST_CHECK bool bench_conn_queue(struct bench_conn *conn, enum wire_type type,
+[[nodiscard]] bool bench_conn_queue(struct bench_conn *conn, enum wire_type type,
     const struct wire_field fields[]);
 
 /* Sends all queued messages. */
-MUST_CHECK bool bench_conn_flush(struct bench_conn *conn);
+[[nodiscard]] bool bench_conn_flush(struct bench_conn *conn);
 
 /* Appends the available bytes to `in`, blocking until there is at least one. */
-MUST_CHECK bool bench_conn_read(struct bench_conn *conn);
+[[nodiscard]] bool bench_conn_read(struct bench_conn *conn);
 /* Returns true and the payload if a complete frame starts at offset `at` of `in`. */
 bool bench_conn_frame(const struct bench_conn *conn, size_t at, struct str *ret);
 /* Removes the first `len` bytes from `in`. */
@@ -41,7 +41,7 @@ void bench_conn_consume(struct bench_conn *conn, size_t len);
 
 /* Decodes a response and returns true if its code is OK. *ret_id is the request
  * ID, or 0 for the welcome message. */
-MUST_CHECK bool bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id);
+[[nodiscard]] bool bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id);
 
 /* Sorts the `n` latencies and prints their p50, p95 and p99 in milliseconds, as
  * `NAME VALUE` lines. */

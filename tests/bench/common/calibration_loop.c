@@ -134,10 +134,10 @@ calibrate_echo_new(void)
 void
 calibrate_echo_free(struct calibrate_echo *echo)
 {
-	IGNORE_RESULT(close(echo->fds[0])); /* The thread's read() returns 0. */
+	(void)close(echo->fds[0]); /* The thread's read() returns 0. */
 	if (pthread_join(echo->thread, NULL) != 0)
 		abort();
-	IGNORE_RESULT(close(echo->fds[1]));
+	(void)close(echo->fds[1]);
 	mem_free(echo);
 }
 

@@ -78,20 +78,20 @@ put_labels(struct buf *series, bool is_otlp, unsigned i)
 	put_label(series, is_otlp, "code", i % 3 == 0 ? "500" : "200");
 	put_label(series, is_otlp, "container", "application");
 	put_label(series, is_otlp, "endpoint", "metrics");
-	IGNORE_RESULT(snprintf(text, sizeof(text), "10.1.%u.%u:8080", i / 250 % 250, i % 250));
+	(void)snprintf(text, sizeof(text), "10.1.%u.%u:8080", i / 250 % 250, i % 250);
 	put_label(series, is_otlp, "instance", text);
-	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u", i % 50));
+	(void)snprintf(text, sizeof(text), "service-%u", i % 50);
 	put_label(series, is_otlp, "job", text);
 	put_label(series, is_otlp, "namespace", "production");
-	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u-5d8f9c7b6-%05u", i % 50, i));
+	(void)snprintf(text, sizeof(text), "service-%u-5d8f9c7b6-%05u", i % 50, i);
 	put_label(series, is_otlp, "pod", text);
 }
 
 static const char *
 metric_name(unsigned i, char text[64])
 {
-	IGNORE_RESULT(snprintf(text, 64,
-	    i % 10 == 0 ? "http_requests_total" : "some_other_metric_%u_total", i % 100));
+	(void)snprintf(text, 64,
+	    i % 10 == 0 ? "http_requests_total" : "some_other_metric_%u_total", i % 100);
 	return text;
 }
 
@@ -212,7 +212,7 @@ put_histogram(struct buf *scope, unsigned i, uint64_t on_count, int64_t time_ms)
 	struct buf counts = { 0 }, positive = { 0 };
 	char text[64];
 
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%u", i % HISTOGRAMS));
+	(void)snprintf(text, sizeof(text), "%u", i % HISTOGRAMS);
 	put_label(&point, true, "job", text);
 	point.data[0] = PROTO_BYTES(1); /* the field number of attributes in this message */
 	put_fixed(&point, 3, (uint64_t)(time_ms * NS_PER_MS));

@@ -121,7 +121,7 @@ cpu_s(void)
 {
 	struct timespec ts;
 
-	IGNORE_RESULT(clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &ts));
+	(void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &ts);
 	return (double)ts.tv_sec + (double)ts.tv_nsec / 1e9;
 }
 
@@ -178,7 +178,7 @@ read_windows(const char *name, uint32_t inflation)
 				.buckets = &bucket,
 				.n_buckets = 1 };
 
-			IGNORE_RESULT(window_store_add(fleet, &report, s + 1));
+			(void)window_store_add(fleet, &report, s + 1);
 		}
 	for (a = 0; a < ARRAY_LEN(read_s); a++)
 		printf("%s_%u %.0f\n", name, read_s[a],
@@ -317,7 +317,7 @@ report_ten_seconds(struct window_store *fleet, size_t a, int64_t at_s, const str
 					      first + (circuit ? i - PER_AGENT : i)),
 		    at_s, &shapes[(a * 7 + i + (size_t)at_s / 10) % SHAPES]);
 	}
-	IGNORE_RESULT(window_store_add(fleet, &report, at_s + 1));
+	(void)window_store_add(fleet, &report, at_s + 1);
 }
 
 /* Measures the block that is persisted every ten seconds. */
@@ -327,8 +327,8 @@ measure_block(struct window_store *fleet)
 	struct buf buf = { 0 };
 	double begin = cpu_s();
 
-	IGNORE_RESULT(window_store_write_block(fleet,
-	    &(struct block_span){ NOW - 10, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S }, true, &buf));
+	(void)window_store_write_block(fleet,
+	    &(struct block_span){ NOW - 10, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S }, true, &buf);
 	printf("block_write %.1f\n", (cpu_s() - begin) * 1000);
 	printf("block_bytes %.2f\n", (double)buf.len / (1 << 20));
 	buf_fini(&buf);

@@ -53,9 +53,9 @@ report_second(struct bench *b, int64_t second)
 			.epoch = 1, .seq = (uint64_t)second, .buckets = buckets, .n_buckets = 2
 		};
 
-		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
+		(void)snprintf(name, sizeof(name), "agent%u", a);
 		report.agent = str_from_c(name);
-		IGNORE_RESULT(window_store_add(b->fleet, &report, second + 1));
+		(void)window_store_add(b->fleet, &report, second + 1);
 	}
 }
 

@@ -30,7 +30,7 @@ report(struct window_store *windows, int64_t from_s, int64_t to_s, struct rng *r
 			.buckets = &bucket,
 			.n_buckets = 1 };
 
-		IGNORE_RESULT(window_store_add(windows, &report, s + 1));
+		(void)window_store_add(windows, &report, s + 1);
 	}
 }
 

@@ -143,7 +143,7 @@ trace_read(struct arena *arena, const char *path, struct trace *ret, struct diag
 	t.name.len -= str_ends_with(t.name, STR(".csv")) ? 4 : 0;
 	t.rows = arena_array(arena, ROWS_MAX, sizeof(*t.rows));
 	rest = e == OK ? arena_strdup(arena, buf_cstr(&text)) : NULL;
-	IGNORE_RESULT(strsep(&rest, "\n")); /* Skips the header line. */
+	(void)strsep(&rest, "\n"); /* Skips the header line. */
 	while (e == OK && (line = strsep(&rest, "\n")) != NULL && *line != '\0' &&
 	    t.n_rows < ROWS_MAX)
 		e = trace_row_read(&t, line, diag);
@@ -326,7 +326,7 @@ report_second(struct replay *r, int64_t second, const struct trace_row *row)
 		bucket.latency = &latency;
 		bucket.n_latency = 1;
 	}
-	IGNORE_RESULT(window_store_add(r->fleet, &report, BEGIN_S + second + 1));
+	(void)window_store_add(r->fleet, &report, BEGIN_S + second + 1);
 }
 
 /* History size */
@@ -375,7 +375,7 @@ history_stats_print(void)
 	double n = (double)history_stats.chapter.records, bytes, per_day;
 
 	batch_put(buf_str(&history_stats.records), STR(""), &file);
-	IGNORE_RESULT(segment_scan(buf_str(&file), &loaded));
+	(void)segment_scan(buf_str(&file), &loaded);
 	segment_compress(&history_stats.chapter, &loaded, &packed);
 	bytes = (double)packed.len / n;
 	per_day = n / (double)history_stats.seconds * 86400;

@@ -190,7 +190,7 @@ propose(struct node *node, void *data)
 
 	UNUSED(data);
 	if (sim_chance(sim, 50)) {
-		IGNORE_RESULT(shim_barrier(node->guard, on_barrier, NULL));
+		(void)shim_barrier(node->guard, on_barrier, NULL);
 		return;
 	}
 	inflight = mem_zalloc(sizeof(*inflight));

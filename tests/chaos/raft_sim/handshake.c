@@ -198,7 +198,7 @@ connect_all(struct node *node)
 		if (other != node && other->up && other->paused_until <= sim->now &&
 		    sim->net.cut_until[i][node->i] <= sim->now &&
 		    sim->net.cut_until[node->i][i] <= sim->now)
-			IGNORE_RESULT(sim_peers_connect(node, other));
+			(void)sim_peers_connect(node, other);
 	}
 }
 
@@ -231,8 +231,8 @@ sim_peers_record_ack(struct node *node, const struct node *from, unsigned epoch,
 
 	if (node->peers.accepted_epoch[from->i] == epoch + 1 && result->rejected == 0 &&
 	    raft->state == RAFT_LEADER && result->term == raft->current_term)
-		IGNORE_RESULT(member_record_acked(&node->peers.member, from->id,
-		    MIN(result->last_log_index, raft->commit_index)));
+		(void)member_record_acked(&node->peers.member, from->id,
+		    MIN(result->last_log_index, raft->commit_index));
 }
 
 static const struct member_peer *

@@ -219,7 +219,7 @@ main(int argc, char **argv)
 
 	args.runner.jobs = n_cpus > 0 ? (unsigned)n_cpus : 1;
 	parse_arguments(&args, argc, argv);
-	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
-	IGNORE_RESULT(sigaction(SIGTERM, &action, NULL));
+	(void)sigaction(SIGINT, &action, NULL);
+	(void)sigaction(SIGTERM, &action, NULL);
 	return args.each_rule ? run_each_rule(&args.runner) : run_all(&args.runner);
 }

@@ -176,7 +176,7 @@ node_join(struct node *node)
 
 	sim_trace(sim, "member %llu joins with an empty log", node->id);
 	sim_count(sim, SIM_JOINED);
-	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
+	(void)file_remove_tree(node->dir, NULL);
 	create_disk(node, 0);
 	node->disk_lost = false;
 	node->rejoining = node->is_new = true;
@@ -185,7 +185,7 @@ node_join(struct node *node)
 	node->joined_at = sim->now;
 	/* A retired node may be deployed again, and must not take this for a lost disk. */
 	for (unsigned i = 0; i < sim->n_nodes; i++)
-		IGNORE_RESULT(member_remove_peer(&sim->nodes[i].peers.durable, node->id));
+		(void)member_remove_peer(&sim->nodes[i].peers.durable, node->id);
 	node_deploy(node);
 }
 
@@ -247,7 +247,7 @@ destroy_disk(struct node *node)
 		vec_push(&node->lost_entries, log->entries.items[i].term);
 	}
 	node->lost_snapshot_index = MAX(node->lost_snapshot_index, log->snapshot_index);
-	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
+	(void)file_remove_tree(node->dir, NULL);
 	node->seen_applied = 0;
 }
 

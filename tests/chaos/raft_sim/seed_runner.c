@@ -48,8 +48,8 @@ run_child(const struct runner *runner, uint64_t seed, struct slot *slot)
 	char dir[128];
 
 	/* With a rule disabled, crashes are expected, so core dumps are turned off. */
-	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &no_core));
-	IGNORE_RESULT(setrlimit(RLIMIT_CPU, &limit));
+	(void)setrlimit(RLIMIT_CORE, &no_core);
+	(void)setrlimit(RLIMIT_CPU, &limit);
 	snprintf(dir, sizeof(dir), "%s/%" PRIu64, runner->options.dir, seed);
 	options.dir = dir;
 	sim_run(seed, &options, &slot->result);
@@ -171,11 +171,11 @@ runner_run(struct runner *runner)
 	if (ok) {
 		runner->options.dir = dir;
 		ok = run_seeds(runner, slots);
-		IGNORE_RESULT(file_remove_tree(dir, NULL));
+		(void)file_remove_tree(dir, NULL);
 		runner->options.dir = NULL;
 	} else {
 		fprintf(stderr, "sim: cannot create %s: %s\n", dir, strerror(errno));
 	}
-	IGNORE_RESULT(munmap(slots, size));
+	(void)munmap(slots, size);
 	return ok;
 }

@@ -18,6 +18,6 @@ struct runner {
 
 /* Runs the seeds and fills in the results. Returns false if interrupted or on a
  * system error, which it prints to stderr. */
-MUST_CHECK bool runner_run(struct runner *runner);
+[[nodiscard]] bool runner_run(struct runner *runner);
 /* Signal handler that stops the runner from starting more seeds. */
 void runner_stop(int signal_number);

@@ -29,7 +29,6 @@
 
 #include <raft.h>
 #include <setjmp.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"

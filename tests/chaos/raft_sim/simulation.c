@@ -179,8 +179,8 @@ run_phases(struct sim *sim)
 			break;
 		sim_trace(sim, "fault phase");
 		fault_enable(sim);
-		IGNORE_RESULT(run_until(sim,
-		    sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS), NULL, 0));
+		(void)run_until(sim,
+		    sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS), NULL, 0);
 	}
 	if (sim->failed)
 		return;
@@ -213,7 +213,7 @@ sim_fini(struct sim *sim)
 	vec_fini(&sim->queue);
 	client_fini(sim);
 	check_fini(sim);
-	IGNORE_RESULT(file_remove_tree(sim->options->dir, NULL));
+	(void)file_remove_tree(sim->options->dir, NULL);
 }
 
 void

@@ -383,7 +383,7 @@ evaluate_partially(struct case_run *t, struct rego_policy *policy)
 
 /* Formats the source like `regent fmt`, unless it does not parse. Fails if the
  * formatter detects that it would change the meaning. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 format(struct case_run *t, struct rego_source *source)
 {
 	const struct format_options options = { .oldest = source->version,
@@ -405,7 +405,7 @@ format(struct case_run *t, struct rego_source *source)
 
 /* Optimizes the sources with every document as an entrypoint, and formats the
  * result. */
-static MUST_CHECK enum err
+[[nodiscard]] static enum err
 optimize(struct case_run *t, struct rego_source *sources, size_t n,
     const struct rego_options *options)
 {

@@ -176,8 +176,8 @@ optimize(struct value data, const struct rego_options *options, struct arena *ar
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(tool_optimize(arena, driver.sources, driver.n_sources, &wanted, &errors,
-	    &diag));
+	(void)tool_optimize(arena, driver.sources, driver.n_sources, &wanted, &errors,
+	    &diag);
 }
 
 static enum err

@@ -144,7 +144,7 @@ __wrap_sp_publish(struct sp_server *server, struct str name, struct str bytes)
 
 	if (notification_is_due()) {
 		write_notification(WIRE_CHANNEL_FEED, &notification);
-		IGNORE_RESULT(__real_sp_publish(server, name, buf_str(&notification)));
+		(void)__real_sp_publish(server, name, buf_str(&notification));
 		buf_fini(&notification);
 	}
 	return __real_sp_publish(server, name, bytes);

@@ -19,7 +19,7 @@ __wrap_conn_send(struct conn *conn, enum frame_kind kind, unsigned flags, struct
 	if (!is_status && kind != KIND_HELLO && kind != KIND_WELCOME)
 		return __real_conn_send(conn, kind, flags, head, body);
 	if (is_status)
-		IGNORE_RESULT(__real_conn_send(conn, KIND__COUNT, 0, STR(""), added));
+		(void)__real_conn_send(conn, KIND__COUNT, 0, STR(""), added);
 	buf_add_str(&longer, body);
 	buf_add_str(&longer, added);
 	e = __real_conn_send(conn, kind, flags, head, buf_str(&longer));

@@ -47,9 +47,9 @@ fake_publish(struct fake_controller *fake, enum wire_type type, const struct wir
 		marked[n] = (struct wire_field){ "summary", value_bool(summary) };
 		if (wire_encode_fields(type, marked, str_from("", 0), &bytes, &diag) != OK)
 			fail_msg("%s", diag.text);
-		IGNORE_RESULT(sp_publish(fake->server,
+		(void)sp_publish(fake->server,
 		    sp_feed_name(name, str_from_c(fake->fixture->config.region), summary),
-		    buf_str(&bytes)));
+		    buf_str(&bytes));
 		buf_fini(&bytes);
 	}
 }
@@ -214,8 +214,8 @@ on_request(void *owner, struct sp_request *reply, const struct pki_identity *pee
 		fixture->acked = wire_u64_or(message.fields, "revision", 0);
 		fixture->refused = wire_u64_or(message.fields, "rejected_revision", 0);
 		rejection = wire_str_or(message.fields, "reason", STR(""));
-		IGNORE_RESULT(snprintf(fixture->rejection, sizeof(fixture->rejection), STR_FMT,
-		    STR_ARG(rejection)));
+		(void)snprintf(fixture->rejection, sizeof(fixture->rejection), STR_FMT,
+		    STR_ARG(rejection));
 	}
 	fixture->bye |= message.type == WIRE_BYE;
 	arena_free(arena);
@@ -543,7 +543,7 @@ drain_loop(struct fixture *fixture)
 	int i;
 
 	for (i = 0; i < 3; i++) {
-		IGNORE_RESULT(uv_run(&fixture->loop, UV_RUN_NOWAIT));
+		(void)uv_run(&fixture->loop, UV_RUN_NOWAIT);
 		usleep(20000);
 	}
 }

@@ -99,7 +99,7 @@ http_request_json(struct program *p, const char *request)
 	ssize_t n;
 	int fd = socket(AF_UNIX, SOCK_STREAM, 0);
 
-	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s", p->socket));
+	(void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", p->socket);
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)), 0);
 	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
 	    file_write_all(fd, request, strlen(request), NULL) == OK)

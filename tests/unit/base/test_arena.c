@@ -104,8 +104,8 @@ TEST(reset_frees_all_allocations)
 	int round;
 
 	for (round = 0; round < 50; round++) {
-		IGNORE_RESULT(arena_zalloc(arena, 100000));
-		IGNORE_RESULT(arena_zalloc(arena, 100));
+		(void)arena_zalloc(arena, 100000);
+		(void)arena_zalloc(arena, 100);
 		arena_reset(arena);
 		assert_int_equal(arena_bytes(arena), 0);
 	}

@@ -35,7 +35,7 @@ path_in(void **state, const char *name)
 {
 	static char path[300];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/%s", (char *)*state, name));
+	(void)snprintf(path, sizeof(path), "%s/%s", (char *)*state, name);
 	return path;
 }
 

@@ -11,7 +11,7 @@ static char names[KEYS][8];
 static struct str
 make_key(unsigned i)
 {
-	IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "k%u", i));
+	(void)snprintf(names[i], sizeof(names[i]), "k%u", i);
 	return str_from_c(names[i]);
 }
 
@@ -51,8 +51,8 @@ TEST(iteration_follows_insertion_order)
 	size_t at = 0;
 
 	for (i = 0; i < KEYS; i++)
-		IGNORE_RESULT(map_put(&map, make_key(i), names[i]));
-	IGNORE_RESULT(map_delete(&map, make_key(1)));
+		(void)map_put(&map, make_key(i), names[i]);
+	(void)map_delete(&map, make_key(1));
 	for (i = 0; (e = map_next(&map, &at)) != NULL; i++) {
 		i += i == 1;
 		assert_ptr_equal(e->data, names[i]);

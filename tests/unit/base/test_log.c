@@ -151,7 +151,7 @@ TEST(listed_fields_are_escaped_redacted_and_truncated)
 }
 
 /* Overflows the queue, tells the `peer`, and aborts once the reader has caught up. */
-static NORETURN void
+[[noreturn]] static void
 overflow_and_abort(int peer)
 {
 	char byte;
@@ -189,7 +189,7 @@ TEST(stalled_reader_loses_neither_errors_nor_last_lines)
 	while ((n = read(pipe_fds[0], chunk, sizeof(chunk))) > 0) {
 		buf_add(&text, chunk, (size_t)n);
 		if (memmem(chunk, (size_t)n, "dropped_lines", 13) != NULL)
-			IGNORE_RESULT(shutdown(full[0], SHUT_WR));
+			(void)shutdown(full[0], SHUT_WR);
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);

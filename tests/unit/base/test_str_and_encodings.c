@@ -230,7 +230,7 @@ TEST(diagnostic_includes_location)
 	assert_int_equal(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 7, "no %s", "way"), ERR_SYNTAX);
 	diag_format(&diag, out, sizeof(out));
 	assert_string_equal(out, "a.rego:3:7: no way");
-	IGNORE_RESULT(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 0, "no way"));
+	(void)err_at(&diag, ERR_SYNTAX, "a.rego", 3, 0, "no way");
 	diag_format(&diag, out, sizeof(out));
 	assert_string_equal(out, "a.rego:3: no way");
 	assert_string_equal(err_name(ERR_NOTLEADER), "NOTLEADER");

@@ -65,7 +65,7 @@ TEST(series_have_a_limit)
 	int i;
 
 	for (i = 0; i < LIMIT_METRIC_SERIES + 10; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
+		(void)snprintf(name, sizeof(name), "t%d", i);
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
 	}
 	assert_true(metric_value(metrics, METRIC_DESIRED, "t0", NULL) == 1);
@@ -106,7 +106,7 @@ TEST(too_many_series_are_dropped_and_counted)
 	char name[24];
 
 	for (int i = 0; i < LIMIT_METRIC_SERIES + 5; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
+		(void)snprintf(name, sizeof(name), "t%d", i);
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
 	}
 	assert_true(metric_value(metrics, METRIC_DROPPED, NULL, NULL) == 5);

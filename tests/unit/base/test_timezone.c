@@ -114,8 +114,8 @@ TEST(corrupt_files_are_rejected)
 	for (i = 0; i < bytes.len; i++) {
 		bytes.data[i] = (char)~bytes.data[i];
 		if (tz_parse(buf_str(&bytes), &tz, &diag) == OK) {
-			IGNORE_RESULT(tz_at(tz, at(2100, 1, 1)).seconds);
-			IGNORE_RESULT(tz_at(tz, at(1900, 1, 1)).seconds);
+			(void)tz_at(tz, at(2100, 1, 1));
+			(void)tz_at(tz, at(1900, 1, 1));
 			tz_free(tz);
 		}
 		bytes.data[i] = (char)~bytes.data[i];

@@ -89,7 +89,7 @@ TEST(flags_override_the_file)
 	const char *word;
 	char path[64];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "/tmp/regent-config-%d", (int)getpid()));
+	(void)snprintf(path, sizeof(path), "/tmp/regent-config-%d", (int)getpid());
 	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag), OK);
 	assert_int_equal(LOAD("--config", path, "--peers", "only"), CONFIG_OK);
 	assert_string_equal(config.name, "filed");

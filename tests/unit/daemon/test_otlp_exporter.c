@@ -91,7 +91,7 @@ TEST(series_beyond_the_limit_go_in_the_next_request)
 	char name[16];
 
 	for (int i = 0; i <= OTLP_EXPORT_POINTS_MAX; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", i));
+		(void)snprintf(name, sizeof(name), "%d", i);
 		metric_add(metrics, METRIC_TICKS, name, NULL, 1);
 	}
 	assert_int_equal(otlp_encode_metrics(metrics, &resource, 1, &at, &out),

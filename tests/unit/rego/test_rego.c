@@ -785,7 +785,7 @@ TEST(deterministic_query_leaves_nondet_cache_empty)
 	struct rego_query *query = prepare(policy, "1 + 1");
 	struct value used = VALUE_UNDEF;
 
-	IGNORE_RESULT(!value_defined(eval_with_nondet(arena, query, 1, VALUE_UNDEF, &used)));
+	(void)eval_with_nondet(arena, query, 1, VALUE_UNDEF, &used);
 	assert_int_equal(used.tag, VALUE_OBJECT);
 	assert_int_equal(used.len, 0);
 	rego_query_free(query);

@@ -145,7 +145,7 @@ usage_find(struct apply *a, struct str name, struct usage_row **ret)
 		if (e == OK && !store_key_read_u64(&bytes, &usage->stored))
 			return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
 		usage->used = usage->stored;
-		IGNORE_RESULT(map_put(&a->audit.usage, name, usage));
+		(void)map_put(&a->audit.usage, name, usage);
 	}
 	*ret = usage;
 	return OK;

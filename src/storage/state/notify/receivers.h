@@ -41,5 +41,5 @@ WIRE_STRUCT(receiver_delivery, RECEIVER_DELIVERY)
 WIRE_STRUCT(incident_row, INCIDENT_ROW)
 
 /* Lists the receiver's incidents in `arena`, oldest first. */
-MUST_CHECK enum err state_incidents(struct state_view *view, const struct receiver_row *receiver,
+[[nodiscard]] enum err state_incidents(struct state_view *view, const struct receiver_row *receiver,
     struct arena *arena, struct value *ret, struct diag *diag);

@@ -263,7 +263,7 @@ require_blob(struct verifier *v, struct str sha256, uint64_t size)
 	size_t from = 0, to = v->blobs.n;
 	char name[SHA256_HEX_SIZE];
 
-	IGNORE_RESULT(hex_decode(sha256, digest, sizeof(digest)));
+	(void)hex_decode(sha256, digest, sizeof(digest));
 	hex_encode(digest, sizeof(digest), name);
 	if (!str_eq_c(sha256, name))
 		return err_set(v->diag, ERR_INVAL, "invalid digest");

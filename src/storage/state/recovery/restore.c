@@ -110,7 +110,7 @@ check_revoked_row(struct restore *r, const struct backup_row *row, bool restore_
 		STR_ARG(grant.namespace),
 		restore_roles ? "is granted again" : "stays revoked (see --restore-roles)"));
 	if (!restore_roles)
-		IGNORE_RESULT(map_put(&r->kept_roles, row->key, current));
+		(void)map_put(&r->kept_roles, row->key, current);
 	return OK;
 }
 

@@ -11,7 +11,7 @@ static struct drift drift;
 static bool
 observe(uint64_t observed, int64_t at_s)
 {
-	IGNORE_RESULT(drift_observe(&drift, observed, 6, at_s * NS_PER_S));
+	(void)drift_observe(&drift, observed, 6, at_s * NS_PER_S);
 	return drift_needs_correction(&drift, PROGRESS_S, at_s * NS_PER_S);
 }
 

@@ -252,7 +252,7 @@ int
 main(void)
 {
 	/* Ignore SIGPIPE, as the agent does. */
-	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
+	(void)signal(SIGPIPE, SIG_IGN);
 	return harness_run();
 }
 

@@ -567,9 +567,9 @@ begin_pool(struct fixture *fixture, unsigned n)
 	    "printf '{\"replicas\":%s}' $(cat $0/pool)");
 	fixture->config.observe_ms = 100;
 	fixture_close(fixture);
-	IGNORE_RESULT(file_write_atomic(arena_printf(fixture->arena, "%s/pool",
+	(void)file_write_atomic(arena_printf(fixture->arena, "%s/pool",
 					    fixture->config.data_dir),
-	    n == 7 ? "7" : "2", 1, NULL));
+	    n == 7 ? "7" : "2", 1, NULL);
 	fixture_open(fixture);
 }
 
@@ -726,7 +726,7 @@ TEST(waiting_namespaces_take_turns)
 	for (int i = 0; i < N; i++) {
 		targets[i].key = arena_printf(fixture.arena, "eu/%s/unit/t%d",
 		    i == N - 1 ? "shop" : "blog", i);
-		IGNORE_RESULT(run_queue_enter(&queue, &targets[i]));
+		(void)run_queue_enter(&queue, &targets[i]);
 	}
 	fixture_run_until(&fixture, has_resumed_two);
 	assert_ptr_equal(resumed[1], &targets[N - 1]);
@@ -746,7 +746,7 @@ TEST(full_journal_is_reported)
 	for (int i = 0; i < 2 * STATE_CACHE_ROWS_MAX - 1; i++) {
 		char *line = mem_strdup(arena_printf(fixture.arena, "%d", i));
 
-		IGNORE_RESULT(map_put(&fixture.actuator->journal_lines, str_from_c(line), line));
+		(void)map_put(&fixture.actuator->journal_lines, str_from_c(line), line);
 	}
 	for (int i = 0; i < 2; i++) {
 		target.journal_path = arena_printf(fixture.arena, "%s/%d", fixture.config.data_dir,

@@ -21,7 +21,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	assert_int_equal(reply->e, OK);
 	test->status = reply->status;
-	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT, STR_ARG(reply->body)));
+	(void)snprintf(test->body, sizeof(test->body), STR_FMT, STR_ARG(reply->body));
 }
 
 static bool
@@ -41,8 +41,8 @@ send_request(struct test_case *test, const char *method, const char *path, const
 		.owner = test };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
-	    agent_listeners_http_port(test->fixture.listeners), path));
+	(void)snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
+	    agent_listeners_http_port(test->fixture.listeners), path);
 	test->status = 0;
 	assert_int_equal(http_call(test->client, &request, NULL, &diag), OK);
 	fixture_run_until(&test->fixture, has_response);

@@ -58,7 +58,7 @@ begin(struct test_case *test, const char *policy, const char *circuit)
 	*test = (struct test_case){ 0 };
 	fixture_start(fixture, 1);
 	test->sha256 = fixture_bundle(fixture, policy);
-	IGNORE_RESULT(fixture_directory(fixture));
+	(void)fixture_directory(fixture);
 	fixture->config.http_address = "127.0.0.1:0";
 	fixture->revision = 5;
 	fixture->rows = build_rows(test, test->sha256, circuit);
@@ -81,7 +81,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	assert_int_equal(reply->e, OK);
 	test->status = reply->status;
-	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT, STR_ARG(reply->body)));
+	(void)snprintf(test->body, sizeof(test->body), STR_FMT, STR_ARG(reply->body));
 }
 
 static bool
@@ -101,10 +101,10 @@ post(struct test_case *test, const char *name, const char *body)
 		.owner = test };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(url, sizeof(url),
+	(void)snprintf(url, sizeof(url),
 	    "http://127.0.0.1:%u/v1/circuits/"
 	    "%s/check",
-	    agent_listeners_http_port(test->fixture.listeners), name));
+	    agent_listeners_http_port(test->fixture.listeners), name);
 	test->status = 0;
 	assert_int_equal(http_call(test->client, &request, NULL, &diag), OK);
 	fixture_run_until(&test->fixture, has_response);

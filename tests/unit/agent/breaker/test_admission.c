@@ -77,7 +77,7 @@ is_admitted(struct fixture *fixture, unsigned caller)
 	struct admission_result result;
 	char name[16];
 
-	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
+	(void)snprintf(name, sizeof(name), "user-%u", caller);
 	assert_true(admission_check(fixture->breakers, STR(KEY), str_from_c(name), S(100),
 	    &result));
 	return result.allow;
@@ -105,8 +105,8 @@ TEST(failures_after_an_inferred_probe_count)
 	begin(&fixture, half_open);
 	assert_true(check(&fixture, S(20)).allow);
 	for (int failed = 0; failed <= 1; failed++)
-		IGNORE_RESULT(admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed,
-		    S(20), S(20), &generation));
+		(void)admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed,
+		    S(20), S(20), &generation);
 	assert_probe_results(&fixture, 0, 1);
 	fixture_stop(&fixture);
 }
@@ -122,11 +122,11 @@ TEST(failed_probe_is_not_reported_before_its_second)
 		buckets_add_rejected(fixture.buckets, STR(KEY), 1, 19);
 		assert_true(check(&fixture, S(20)).allow);
 		if (is_collected)
-			IGNORE_RESULT(admission_settle_counts(fixture.breakers, STR(KEY), 1, 1,
-			    S(20)));
+			(void)admission_settle_counts(fixture.breakers, STR(KEY), 1, 1,
+			    S(20));
 		else
-			IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), 3, 1, true,
-			    S(20), &stale));
+			(void)admission_settle(fixture.breakers, STR(KEY), 3, 1, true,
+			    S(20), &stale);
 		admission_report_probes(fixture.breakers, 19);
 		early = buckets_flush(fixture.buckets, fixture.arena, 20);
 		assert_int_equal(early.len, 1);
@@ -191,10 +191,10 @@ TEST(observe_mode_denies_nothing)
 	for (size_t i = 0; i < ARRAY_LEN(states); i++) {
 		char text[128];
 
-		IGNORE_RESULT(snprintf(text, sizeof(text),
+		(void)snprintf(text, sizeof(text),
 		    "\"state\":\"%s\","
 		    "\"spec\":{\"mode\":\"observe\"}",
-		    states[i]));
+		    states[i]);
 		begin(&fixture, text);
 		assert_true(check(&fixture, 0).allow);
 		assert_int_equal(check(&fixture, 0).state, ROW_CLOSED);
@@ -336,8 +336,8 @@ TEST(hung_probe_keeps_its_permit)
 
 		begin(&fixture, long_probe_deadline);
 		inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(1)), 50);
-		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 50,
-		    succeeded, 0, S(1)));
+		(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 50,
+		    succeeded, 0, S(1));
 		inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(2)), 50);
 		inflight_poll(fixture.breakers, S(9), 9);
 		for (int i = 0; i < 100; i++)
@@ -348,8 +348,8 @@ TEST(hung_probe_keeps_its_permit)
 				     state_cache_circuit(fixture.breakers->cache, STR(KEY)), S(20)),
 		    !succeeded);
 		/* Any answer ends the hang. */
-		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1,
-		    true, 0, S(20)));
+		(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1,
+		    true, 0, S(20));
 		assert_true(check(&fixture, S(20)).allow);
 		fixture_stop(&fixture);
 	}
@@ -397,8 +397,8 @@ TEST(slow_caller_keeps_its_permit_longer)
 
 	begin(&fixture, long_probe_deadline);
 	inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(1)), 1);
-	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, false,
-	    S(8), S(9)));
+	(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, false,
+	    S(8), S(9));
 	assert_true(check(&fixture, S(10)).allow);
 	assert_false(check(&fixture, S(21)).allow);
 	assert_true(check(&fixture, S(23)).allow);
@@ -524,8 +524,8 @@ TEST(probe_results_ignore_outcome_order)
 			for (int k = 0; k < 2; k++) {
 				bool failed = k != failed_first;
 
-				IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), 3,
-				    failed ? 12 : 8, failed, S(20), &stale));
+				(void)admission_settle(fixture.breakers, STR(KEY), 3,
+				    failed ? 12 : 8, failed, S(20), &stale);
 			}
 		}
 		assert_probe_results(&fixture, 1, 2);

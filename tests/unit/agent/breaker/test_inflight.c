@@ -434,8 +434,8 @@ TEST(lost_outcomes_do_not_hang_when_traffic_pauses)
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 80; s++) {
 		if (s < BEGIN_S + 60) {
 			inflight_begin(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 20);
-			IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
-			    &generation, 19, false, -1, S(s)));
+			(void)inflight_end_by_duration(fixture.breakers, STR(KEY),
+			    &generation, 19, false, -1, S(s));
 		}
 		slow += close_second(&fixture, s).slow;
 	}
@@ -453,7 +453,7 @@ TEST(limit_adapts_when_calls_become_slow)
 
 		calls(&fixture, s, 10, s < BEGIN_S ? 10 : 0);
 		if (s >= BEGIN_S + 8)
-			IGNORE_RESULT(end_calls(&fixture, s, 10, true, 8000));
+			(void)end_calls(&fixture, s, 10, true, 8000);
 		slow = close_second(&fixture, s).slow;
 		assert_true(slow == 0 || s < BEGIN_S + 8);
 	}

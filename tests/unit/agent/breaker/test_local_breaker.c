@@ -461,8 +461,8 @@ TEST(probing_continues_after_an_overloaded_or_lost_probe)
 	report(&fixture, 0, 5, NOW_S);
 	local_trip_refresh(fixture.breakers, probe_ns);
 	outcome.generation = check(&fixture, NOW_S + 4).generation;
-	IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), outcome.generation, 1, true,
-	    probe_ns, &outcome.stale));
+	(void)admission_settle(fixture.breakers, STR(KEY), outcome.generation, 1, true,
+	    probe_ns, &outcome.stale);
 	local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, probe_ns);
 	local_trip_commit(fixture.breakers, TRIP_NO_PROCESS, probe_ns);
 	assert_false(check(&fixture, NOW_S + 5).allow);

@@ -533,7 +533,7 @@ count(struct fixture *fixture, const char *key, const char *field, const struct 
 	struct grpc_call call = { 0 };
 	size_t logs;
 
-	IGNORE_RESULT(encode_and_decode(&entry, spec).complete);
+	(void)encode_and_decode(&entry, spec);
 	logs = proto_begin(&message, 2);
 	proto_add_bytes(&message, 1, buf_str(&entry));
 	proto_end(&message, logs);

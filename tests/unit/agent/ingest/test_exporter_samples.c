@@ -164,7 +164,7 @@ ingest_scrape(struct sample *sample)
 	for (int s = 0; s < 60; s++)
 		scrapes_poll(scrapes);
 	scrapes_close(scrapes);
-	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 

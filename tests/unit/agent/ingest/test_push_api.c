@@ -109,10 +109,9 @@ TEST(a_target_reports_under_its_service)
 	struct value bucket;
 
 	begin(&fixture);
-	IGNORE_RESULT(post(&fixture,
+	(void)post(&fixture,
 	    "{\"outcomes\":[{\"target\":\"" TARGET "\","
-	    "\"ok\":true}]}")
-			  .len);
+	    "\"ok\":true}]}");
 	bucket = flush(&fixture).items[0];
 	assert_true(str_eq_c(wire_str_or(bucket, "key", STR("")), "eu/shop/service/shop"));
 	fixture_stop(&fixture);
@@ -176,20 +175,18 @@ TEST(probes_are_inferred_without_generation)
 	    "\"value\":{\"state\":\"half_open\",\"mode\":\"auto\","
 	    "\"generation\":4,\"permits\":{\"agents\":{\"a1\":9}}}}]");
 	/* No probe has been admitted yet. */
-	IGNORE_RESULT(post(&fixture, MANY(ENDED("\"ok\":true"))).len);
+	(void)post(&fixture, MANY(ENDED("\"ok\":true")));
 	for (int i = 0; i < 5; i++)
 		probe(&fixture);
 	/* None of these is a probe: one call began earlier, and the others were
 	 * rejected, a health check or abandoned, which releases their permits. */
-	IGNORE_RESULT(post(&fixture,
+	(void)post(&fixture,
 	    MANY(
 		ENDED("\"ok\":false,\"duration_ms\":5000") "," ENDED("\"rejected\":true,\"generation\":4") "," ENDED(
-		    "\"health\":true,\"ok\":true,\"generation\":4") "," ENDED("\"neutral\":true")))
-			  .len);
-	IGNORE_RESULT(post(&fixture,
+		    "\"health\":true,\"ok\":true,\"generation\":4") "," ENDED("\"neutral\":true")));
+	(void)post(&fixture,
 	    MANY(ENDED("\"ok\":true,\"duration_ms\":50") "," ENDED("\"ok\":false") "," ENDED(
-		"\"ok\":true")))
-			  .len);
+		"\"ok\":true")));
 	bucket = flush(&fixture).items[0];
 	assert_int_equal(wire_u64_or(bucket, "requests", 0), 5);
 	assert_int_equal(wire_u64_or(bucket, "probe_generation", 0), 4);

@@ -51,7 +51,7 @@ http_call(struct http_client *client, const struct http_call_options *options,
 	UNUSED(diag);
 	assert_false(t.call.active);
 	t.call = (struct http_call){ .options = *options, .active = true };
-	IGNORE_RESULT(snprintf(t.call.url, sizeof(t.call.url), "%s", options->url));
+	(void)snprintf(t.call.url, sizeof(t.call.url), "%s", options->url);
 	*ret = &t.call;
 	return OK;
 }

@@ -52,8 +52,8 @@ setup(void **state)
 	f = (struct fixture){ .answer = ACCEPT("regent", ACCOUNT) };
 	assert_int_equal(uv_loop_init(&f.loop), 0);
 	assert_int_equal(http_server_new(&f.loop, &config, &f.server, NULL), OK);
-	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u",
-	    http_server_port(f.server)));
+	(void)snprintf(url, sizeof(url), "http://127.0.0.1:%u",
+	    http_server_port(f.server));
 	return token_reviewer_new(&f.loop,
 		   &(struct token_reviewer_config){
 		       .client.url = url, .audience = "regent", .on_result = on_result },
@@ -170,8 +170,8 @@ TEST(tokens_of_one_namespace_do_not_displace_others)
 	f.now_s++;
 	f.answer = ACCEPT("regent", "system:serviceaccount:blog:web");
 	for (int i = 0; i < REVIEW_CACHE_MAX; i++) {
-		IGNORE_RESULT(snprintf(token, sizeof(token), VALID "%d", i));
-		IGNORE_RESULT(review(token, ERR_BUSY)); /* A few may time out on a busy host. */
+		(void)snprintf(token, sizeof(token), VALID "%d", i);
+		(void)review(token, ERR_BUSY); /* A few may time out on a busy host. */
 	}
 	assert_int_equal(authenticate(VALID), OK);
 }

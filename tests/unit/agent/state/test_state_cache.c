@@ -592,11 +592,11 @@ count_ambiguity_logs(struct cache_fixture *fixture, uint64_t revision, const cha
 			     json(fixture, changes), NULL),
 	    STATE_CACHE_APPLIED);
 	assert_true(dup2(saved_stderr, STDERR_FILENO) >= 0);
-	IGNORE_RESULT(close(saved_stderr));
+	(void)close(saved_stderr);
 	rewind(log);
 	while (fgets(line, sizeof(line), log) != NULL)
 		n += strstr(line, "is ambiguous") != NULL;
-	IGNORE_RESULT(fclose(log));
+	(void)fclose(log);
 	return n;
 }
 

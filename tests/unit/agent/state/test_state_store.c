@@ -175,7 +175,7 @@ assert_committed(struct fixture *f, struct node *node)
 		wire_change_read(all.changes.items[i], &c);
 		id = str_from_c(arena_printf(f->arena, STR_FMT " " STR_FMT, STR_ARG(c.kind),
 		    STR_ARG(c.key)));
-		IGNORE_RESULT(map_put(&ids, id, node));
+		(void)map_put(&ids, id, node);
 		row = map_get(&node->cache->rows, id);
 		assert_non_null(row);
 		row_target_read(c.value, &target);
@@ -256,10 +256,10 @@ TEST(agents_have_what_they_use_of_the_committed_state)
 		start(f, &nodes[k]);
 	for (int i = 0; i < 1500; i++) {
 		if (i % 50 == 0)
-			IGNORE_RESULT(apply(f, STATE_REGISTER_AGENT,
+			(void)apply(f, STATE_REGISTER_AGENT,
 			    json(f,
 				"{\"agent\":\"a0\","
-				"\"region\":\"eu\",\"labels\":{\"role\":\"x\"},\"actuates\":[\"*\"]}")));
+				"\"region\":\"eu\",\"labels\":{\"role\":\"x\"},\"actuates\":[\"*\"]}"));
 		change(f, &rng);
 		for (size_t k = 0; k < ARRAY_LEN(nodes); k++)
 			step(f, &nodes[k], &rng);

@@ -16,7 +16,7 @@ begin(bool is_leader)
 	m.is_leader = is_leader;
 	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
-	IGNORE_RESULT(liveness_touch(m.registry, STR("eu/n2"), 0));
+	(void)liveness_touch(m.registry, STR("eu/n2"), 0);
 	agent_gc_start(&m.rt, &m.replica, m.registry);
 }
 
@@ -58,8 +58,8 @@ TEST(many_live_agents_do_not_hide_an_expired_one)
 		struct value args = json(m.f, "{\"agent\":\"a%d\",\"region\":\"eu\"}", i);
 
 		does(m.f, STATE_REGISTER_AGENT, args);
-		IGNORE_RESULT(liveness_touch(m.registry,
-		    str_from_c(arena_printf(m.f->arena, "eu/a%d", i)), 0));
+		(void)liveness_touch(m.registry,
+		    str_from_c(arena_printf(m.f->arena, "eu/a%d", i)), 0);
 	}
 	for (int i = 0; i < 7; i++) {
 		fire_timer();

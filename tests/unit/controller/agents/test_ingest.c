@@ -77,7 +77,7 @@ close_env(void **state)
 	struct env *w = *state;
 
 	ingest_close(&w->server);
-	IGNORE_RESULT(uv_run(&w->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	agent_registry_free(w->server.registry);
 	windows_free(w->server.windows);
@@ -131,7 +131,7 @@ reports(struct env *w, const char *result)
 static void
 drain(struct env *w)
 {
-	IGNORE_RESULT(uv_run(&w->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_null(w->server.backlog);
 	assert_int_equal(w->server.backlog_bytes, 0);
 }

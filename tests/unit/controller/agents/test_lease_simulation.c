@@ -84,7 +84,7 @@ propose(struct sim *sim, struct member *member, const struct lessor_grant *grant
 		.due_ns = up_to(sim, 400),
 		.epoch = member->lessor.epoch,
 		.hold_ms = grant->hold_ms };
-	IGNORE_RESULT(snprintf(g->agent, sizeof(g->agent), "%s", grant->lessee->agent));
+	(void)snprintf(g->agent, sizeof(g->agent), "%s", grant->lessee->agent);
 	for (size_t i = 0; i < TARGETS; i++)
 		if (str_eq_c(sim->rows[i].key, grant->target->key))
 			g->row = &sim->rows[i];

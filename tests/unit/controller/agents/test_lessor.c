@@ -821,7 +821,7 @@ TEST(number_of_agents_is_limited)
 	char name[16];
 
 	for (int i = 0; i < LIMIT_LEASE_AGENTS; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
+		(void)snprintf(name, sizeof(name), "a%d", i);
 		assert_non_null(lessor_agent(&w->lessor, str_from_c(name)));
 	}
 	assert_null(lessor_agent(&w->lessor, STR("one more")));

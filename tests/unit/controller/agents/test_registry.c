@@ -59,7 +59,7 @@ TEST(silent_agent_expires)
 {
 	struct env *w = *state;
 
-	IGNORE_RESULT(liveness_touch(w->registry, STR("a"), S(100)));
+	(void)liveness_touch(w->registry, STR("a"), S(100));
 	liveness_expire(w->registry, S(100) + LIVENESS_TTL_MS * NS_PER_MS);
 	assert_int_equal(w->registry->liveness.n, 1);
 	liveness_expire(w->registry, S(100) + LIVENESS_TTL_MS * NS_PER_MS + 1);
@@ -121,7 +121,7 @@ TEST(full_registry_evicts_for_a_new_agent)
 	char name[16];
 
 	for (int i = 0; i < LIVENESS_AGENTS_MAX + 100; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
+		(void)snprintf(name, sizeof(name), "a%d", i);
 		assert_string_equal(liveness_touch(w->registry, str_from_c(name), S(100))->agent,
 		    name);
 		assert_true(w->registry->liveness.n <= LIVENESS_AGENTS_MAX);

@@ -216,7 +216,7 @@ static void
 fail_with_history(const struct workload *w, const char *what)
 {
 	/* cmocka truncates long messages. */
-	IGNORE_RESULT(fprintf(stderr, "%s\n", w->history));
+	(void)fprintf(stderr, "%s\n", w->history);
 	fail_msg("%s: the size is %u", what, (unsigned)w->size);
 }
 
@@ -331,7 +331,7 @@ edit_member_at_random(struct workload *w, const char *budget)
 	}
 	if (overdraws || is_held == (is_harmed(w, before) || is_harmed(w->peer, peer_before)))
 		return;
-	IGNORE_RESULT(fprintf(stderr, "%s\n", w->peer->history));
+	(void)fprintf(stderr, "%s\n", w->peer->history);
 	fail_with_history(w, is_held ? "a harmless edit was held" : "a harmful edit passed");
 }
 

@@ -319,7 +319,7 @@ TEST(viewer_sees_only_its_regions)
 	tick_target(FAR, 4, "", true);
 	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
 	m.rbac_enforced = true;
-	IGNORE_RESULT(run_command("dashboard overview", "{}").len);
+	(void)run_command("dashboard overview", "{}");
 	expect_outcome(ERR_DENIED, "has no role");
 	assert_int_equal(m.n_log, 0); /* denied reads are not audited */
 	does(m.f, STATE_GRANT_ROLE,
@@ -334,9 +334,9 @@ TEST(viewer_sees_only_its_regions)
 	assert_int_equal(at(v, "annotations").len, 1);
 	v = run_command("dashboard objects", "{}");
 	assert_int_equal(at(v, "objects").len, 1);
-	IGNORE_RESULT(run_command("dashboard history", "{\"key\":\"" WEB "\"}").len);
+	(void)run_command("dashboard history", "{\"key\":\"" WEB "\"}");
 	expect_outcome(ERR_DENIED, "region eu");
-	IGNORE_RESULT(run_command("dashboard history", "{\"key\":\"" FAR "\"}").len);
+	(void)run_command("dashboard history", "{\"key\":\"" FAR "\"}");
 	expect_outcome(OK, NULL);
 }
 
@@ -433,14 +433,13 @@ TEST(series_has_the_requested_points)
 	assert_int_equal(at(v, "known_since").i, tick_s - 10);
 	v = run_command("dashboard history", "{\"key\":\"" FAR "\"}");
 	expect_json(v, "limits", "{\"min\":1}");
-	IGNORE_RESULT(run_command("dashboard history",
+	(void)run_command("dashboard history",
 	    "{\"key\":\"" WEB "\",\"begin\":9,"
-	    "\"end\":8}")
-			  .len);
+	    "\"end\":8}");
 	expect_outcome(ERR_INVAL, "ends before");
-	IGNORE_RESULT(run_command("dashboard history", "{\"key\":\"eu/a/b/c\"}").len);
+	(void)run_command("dashboard history", "{\"key\":\"eu/a/b/c\"}");
 	expect_outcome(ERR_NOTFOUND, "no such target or circuit: eu/a/b/c");
-	IGNORE_RESULT(run_command("dashboard history", "{}").len);
+	(void)run_command("dashboard history", "{}");
 	expect_outcome(ERR_INVAL, "key");
 }
 
@@ -687,11 +686,11 @@ TEST(bundles_are_listed_by_region)
 TEST(unreadable_bundle_is_an_error)
 {
 	push(m.f, "eu", 'a', true);
-	IGNORE_RESULT(run_command("dashboard files", "{\"region\":\"eu\",\"version\":1}").len);
+	(void)run_command("dashboard files", "{\"region\":\"eu\",\"version\":1}");
 	run_jobs();
 	assert_int_equal(m.response.n, 1);
 	assert_int_not_equal(m.response.code, OK);
-	IGNORE_RESULT(run_command("dashboard files", "{\"region\":\"eu\",\"version\":9}").len);
+	(void)run_command("dashboard files", "{\"region\":\"eu\",\"version\":9}");
 	expect_outcome(ERR_NOTFOUND, "no bundle version 9");
 }
 
@@ -705,7 +704,7 @@ TEST(agent_list_is_bounded_and_filtered)
 			"{\"agent\":\"a%d\","
 			"\"region\":\"%s\",\"program\":\"regent-agent 1\"}",
 			i, i == 2 ? "us" : "eu"));
-	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
+	(void)run_command("dashboard agents", "{}");
 	run_jobs();
 	expect_outcome(OK, NULL);
 	v = m.response.result;
@@ -714,7 +713,7 @@ TEST(agent_list_is_bounded_and_filtered)
 	expect_json(v, "versions",
 	    "[[\"regent-agent 1\",\"eu\",202],"
 	    "[\"regent-agent 1\",\"us\",1]]");
-	IGNORE_RESULT(run_command("dashboard agents", "{\"filter\":\"eu/a99\"}").len);
+	(void)run_command("dashboard agents", "{\"filter\":\"eu/a99\"}");
 	run_jobs();
 	expect_json(m.response.result, "agents/0/agent", "\"a99\"");
 	m.rbac_enforced = true;
@@ -722,7 +721,7 @@ TEST(agent_list_is_bounded_and_filtered)
 	    json(m.f,
 		"{\"principal\":\"1000@1\","
 		"\"region\":\"us\",\"role\":\"viewer\"}"));
-	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
+	(void)run_command("dashboard agents", "{}");
 	run_jobs();
 	expect_json(m.response.result, "count", "1");
 	expect_json(m.response.result, "agents/0/agent", "\"a2\"");

@@ -198,7 +198,7 @@ static void
 act_as_ann(const char *role, const char *region)
 {
 	http.who = (struct http_principal){ .certified = true, .identity.kind = PKI_OPERATOR };
-	IGNORE_RESULT(snprintf(http.who.identity.name, sizeof(http.who.identity.name), "ann"));
+	(void)snprintf(http.who.identity.name, sizeof(http.who.identity.name), "ann");
 	if (role != NULL)
 		does(m.f, STATE_GRANT_ROLE,
 		    json(m.f,

@@ -23,7 +23,7 @@ tick(struct cpu_budget *budget, int64_t elapsed_ns, int64_t now_ns)
 		if (!cpu_budget_allows(budget, number, key, now_ns))
 			continue;
 		decided[n++] = keys[i];
-		IGNORE_RESULT(cpu_budget_charge(budget, key, elapsed_ns, now_ns));
+		(void)cpu_budget_charge(budget, key, elapsed_ns, now_ns);
 	}
 	decided[n] = '\0';
 	return decided;

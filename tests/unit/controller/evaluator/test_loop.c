@@ -446,8 +446,8 @@ report_members(struct shared_budgets *s)
 				s->running[i]),
 			    now_ns, any_agent, NULL);
 		}
-		IGNORE_RESULT(window_store_add(windows_store(m.windows), &report,
-		    s->reported_s + 1));
+		(void)window_store_add(windows_store(m.windows), &report,
+		    s->reported_s + 1);
 	}
 }
 
@@ -590,7 +590,7 @@ enum { TARGETS = 20 };
 
 /* A seed takes 2 s of CPU time under ASan, so all of them can exceed the test's timeout on a busy
  * machine. The optimized build runs them all. */
-#ifdef HAS_ADDRESS_SANITIZER
+#ifdef __SANITIZE_ADDRESS__
 enum { SEEDS = 10 };
 #else
 enum { SEEDS = 100 };

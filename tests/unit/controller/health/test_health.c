@@ -172,7 +172,7 @@ resize(uint32_t proposed, uint32_t desired)
 {
 	target.proposed = proposed;
 	target.desired = desired;
-	IGNORE_RESULT(after(1));
+	(void)after(1);
 	target.before = desired;
 	return after(120);
 }
@@ -204,9 +204,9 @@ TEST(average_that_lags_behind_a_scale_out_hides_no_oscillation)
 {
 	for (int i = 0; i <= 3; i++) {
 		set_cpu(0.6, 2);
-		IGNORE_RESULT(resize(4, 4));
+		(void)resize(4, 4);
 		set_cpu(0.6, 4);
-		IGNORE_RESULT(after(10));
+		(void)after(10);
 		set_cpu(0.3, 4);
 		assert_string_equal(resize(2, 2), i < 3 ? "" : "target_oscillating");
 	}
@@ -830,7 +830,7 @@ TEST(every_counted_limit_becomes_a_problem)
 	for (int i = 0; i < LIMIT_SUSTAINED_S; i++, now_s++)
 		for (enum limit_id id = 0; id < LIMIT_ID__COUNT; id++)
 			limit_reached(id);
-	IGNORE_RESULT(after(1));
+	(void)after(1);
 	for (enum limit_id id = 0; id < LIMIT_ID__COUNT; id++)
 		assert_true(report_has(arena_printf(m.f->arena, ":%s\"", limit_infos[id].name)));
 }

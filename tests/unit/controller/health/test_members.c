@@ -91,7 +91,7 @@ TEST(member_clock_is_listed_beyond_two_seconds)
 	peer = (struct cluster_member){ .id = 2, .connected = true, .clock_ms = 1900 };
 	assert_string_equal(after(60), "");
 	peer.clock_ms = 2100;
-	IGNORE_RESULT(after(1));
+	(void)after(1);
 	assert_string_equal(after(60), "clock_skew");
 }
 

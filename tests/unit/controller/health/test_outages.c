@@ -227,7 +227,7 @@ TEST(resource_of_a_caller_gets_the_problem_that_hides_its_own)
 	assert_non_null(strstr(resource_problems(WEB), "catalog is in trouble"));
 	assert_string_equal(resource_problems(N_TIERS - 1), "[]");
 	circuit.state = ROW_OPEN;
-	IGNORE_RESULT(after(20));
+	(void)after(20);
 	assert_non_null(strstr(resource_problems(CART), "circuit_open"));
 }
 
@@ -270,7 +270,7 @@ TEST(outage_that_has_ended_starts_no_incident)
 	assert_string_equal(messages, "");
 
 	set_waiting(WEB, CATALOG, true);
-	IGNORE_RESULT(after(2));
+	(void)after(2);
 	assert_string_equal(messages, "+" OUTAGE);
 }
 
@@ -326,7 +326,7 @@ TEST(circuit_that_opens_late_does_not_resolve_the_incident)
 	set_waiting(CART, CATALOG, true);
 	assert_string_equal(after(200), OUTAGE);
 	circuit.state = ROW_OPEN;
-	IGNORE_RESULT(after(200));
+	(void)after(200);
 	assert_string_equal(messages, "+" OUTAGE " +circuit_open:" CIRCUIT);
 }
 
@@ -385,9 +385,9 @@ TEST(new_leader_does_not_resolve_the_incident_while_the_callee_fails)
 	set_waiting(WEB, CATALOG, true);
 	assert_string_equal(after(200), OUTAGE);
 	status_cache_clear(m.seen);
-	IGNORE_RESULT(health_problems(m.health).n);
+	(void)health_problems(m.health);
 	set_waiting(WEB, CATALOG, false); /* Its graph has never seen the calm service. */
-	IGNORE_RESULT(after(100));
+	(void)after(100);
 	assert_string_equal(messages, "+" OUTAGE);
 }
 

@@ -27,7 +27,7 @@ get_status(struct cluster_status *ret)
 static int
 begin(void **state)
 {
-	IGNORE_RESULT(member_open_with_commands(state));
+	(void)member_open_with_commands(state);
 	m.get_status = get_status;
 	strcpy(dir, "/tmp/regent-past-XXXXXX");
 	assert_non_null(mkdtemp(dir));

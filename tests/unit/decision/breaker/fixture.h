@@ -112,7 +112,7 @@ fleet_of(struct bench *b, size_t n, size_t sick)
 	b->n_first = 0;
 	b->input.expected_agents = (unsigned)n;
 	for (size_t i = 0; i < n; i++) {
-		IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "n%03zu", i));
+		(void)snprintf(names[i], sizeof(names[i]), "n%03zu", i);
 		b->agents[i] = str_from_c(names[i]);
 		b->shares[i] = (struct window_share){
 			.agent = b->agents[i], .requests = 100, .errors = i < sick ? 100 : 1

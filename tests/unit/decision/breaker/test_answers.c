@@ -27,12 +27,11 @@ play(const char *keys, const char *events)
 		events));
 	struct rejections seen = { 0 };
 
-	IGNORE_RESULT(run_of(&s,
+	(void)run_of(&s,
 	    (struct sim_run_options){ .policy = policy_default(),
 		.breaker = sim_breaker_find("regent"),
 		.second = on_second,
-		.ctx = &seen })
-			  .good);
+		.ctx = &seen });
 	arena_free(arena);
 	return seen;
 }

@@ -15,7 +15,7 @@ make_agents(void **state)
 {
 	UNUSED(state);
 	for (unsigned i = 0; i < AGENTS; i++) {
-		IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "n%03u", i));
+		(void)snprintf(names[i], sizeof(names[i]), "n%03u", i);
 		agents[i] = str_from_c(names[i]);
 	}
 	return 0;

@@ -40,7 +40,7 @@ second(struct fixture *w, unsigned n_agents, uint64_t requests, uint64_t errors)
 	unsigned i;
 
 	for (i = 0; i < n_agents; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
+		(void)snprintf(name, sizeof(name), "a%u", i);
 		fixture_report(w, name,
 		    &(struct metric_bucket){ .key = STR(KEY),
 			.start_s = fixture_now(w) - 1,
@@ -58,7 +58,7 @@ probing_second(struct fixture *w, unsigned n_agents, uint64_t ok, uint64_t faile
 	unsigned i;
 
 	for (i = 0; i < n_agents; i++) {
-		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
+		(void)snprintf(name, sizeof(name), "a%u", i);
 		fixture_report(w, name,
 		    &(struct metric_bucket){ .key = STR(KEY),
 			.start_s = fixture_now(w) - 1,

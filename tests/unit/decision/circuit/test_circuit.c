@@ -139,7 +139,7 @@ TEST(one_failing_agent_of_ten_does_not_open)
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 100; i++) {
 		for (k = 0; k < 10; k++) {
-			IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", k));
+			(void)snprintf(name, sizeof(name), "a%d", k);
 			fixture_report(&w, name,
 			    &(struct metric_bucket){ .key = STR(KEY),
 				.start_s = fixture_now(&w) - 1,

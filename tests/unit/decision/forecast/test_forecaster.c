@@ -228,7 +228,7 @@ TEST(damaged_checkpoint_is_rejected_or_harmless)
 		text.data[i] = "A_f-"[i % 4];
 		if (forecaster_decode(s.forecaster, buf_str(&text)) == OK) {
 			forecaster_observe(s.forecaster, &s.sample);
-			IGNORE_RESULT(forecaster_predict(s.forecaster, &s.sample, &s.forecast));
+			(void)forecaster_predict(s.forecaster, &s.sample, &s.forecast);
 			if (forecaster_capacity(s.forecaster, &s.sample, &report))
 				assert_in_range(report.min_replicas, 0, 100000);
 			assert_true(isfinite(s.forecast.provide));

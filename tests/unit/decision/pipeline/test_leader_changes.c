@@ -134,7 +134,7 @@ report_second(struct loop *l, int64_t second, double rate, bool broken)
 				.buckets = pairs[at].buckets,
 				.n_buckets = 2 };
 
-			IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", at));
+			(void)snprintf(name, sizeof(name), "a%u", at);
 			report.agent = str_from_c(name);
 			assert_int_equal(window_store_add(l->fleets[i], &report, second + 1),
 			    WINDOW_ACCEPTED);

@@ -83,13 +83,13 @@ report(struct run *r, const char *key, struct fault f, int t)
 	bucket.n_latency = (size_t)(latency[0].count != 0) + (latency[1].count != 0);
 	bucket.flows = &flow;
 	bucket.n_flows = f.hanging;
-	IGNORE_RESULT(window_store_add(r->w.fleet,
+	(void)window_store_add(r->w.fleet,
 	    &(struct metric_report){ .agent = STR("a"),
 		.epoch = 1,
 		.seq = ++r->w.seq,
 		.buckets = &bucket,
 		.n_buckets = 1 },
-	    T0 + t));
+	    T0 + t);
 }
 
 static void

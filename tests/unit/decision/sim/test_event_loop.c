@@ -34,13 +34,12 @@ run_and_count(const struct sim_scenario *s, uint64_t seed, const char *rule)
 {
 	struct totals seen = { 0 };
 
-	IGNORE_RESULT(run_of(s,
+	(void)run_of(s,
 			  (struct sim_run_options){ .seed = seed,
 			      .second = count_second,
 			      .step = count_step,
 			      .ctx = &seen,
-			      .breaker = sim_breaker_find(rule) })
-			  .good < 0);
+			      .breaker = sim_breaker_find(rule) });
 	return seen;
 }
 

@@ -50,7 +50,7 @@ fixture_free(struct fixture *f)
 
 	collector_set_close(f->collectors);
 	uv_close((uv_handle_t *)&f->step, NULL);
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	assert_int_equal(file_remove_tree(f->dir, &diag), OK);
 	arena_free(f->arena);
@@ -73,7 +73,7 @@ wait_requests(struct fixture *f, uint64_t n)
 	f->requests = n;
 	f->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
 	uv_timer_start(&f->step, on_step, STEP_MS, STEP_MS);
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	uv_timer_stop(&f->step);
 	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, n);
 }
@@ -96,12 +96,12 @@ TEST(statsd_listens_on_udp_and_unix_sockets)
 		&diag) != OK)
 		fail_msg("%s", diag.text);
 	udp.sin_port = htons((uint16_t)collector_set_statsd_port(f->collectors));
-	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd", f->dir));
+	(void)snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd", f->dir);
 	for (i = 0; i < 100; i++) { /* More than one read batch. */
 		assert_int_equal(sendto(fd_udp, "a.ok:1|c\nb.ok:1|c", 17, 0,
 				     (struct sockaddr *)&udp, sizeof(udp)),
 		    17);
-		IGNORE_RESULT(uv_run(&f->loop, UV_RUN_NOWAIT));
+		(void)uv_run(&f->loop, UV_RUN_NOWAIT);
 	}
 	wait_requests(f, 100);
 	assert_int_equal(sendto(fd_local, "a.ok:5|c", 8, 0, (struct sockaddr *)&local,
@@ -124,7 +124,7 @@ TEST(stale_socket_file_is_replaced_and_removed)
 	struct diag diag = { 0 };
 
 	/* A killed process leaves its socket file behind. */
-	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s", path));
+	(void)snprintf(local.sun_path, sizeof(local.sun_path), "%s", path);
 	assert_int_equal(bind(fd, (struct sockaddr *)&local, sizeof(local)), 0);
 	assert_int_equal(try_open(f, yaml, &diag), ERR_EXISTS);
 	close(fd);
@@ -132,7 +132,7 @@ TEST(stale_socket_file_is_replaced_and_removed)
 	assert_int_equal(access(path, F_OK), 0);
 	collector_set_close(f->collectors);
 	f->collectors = NULL;
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_not_equal(access(path, F_OK), 0);
 	fixture_free(f);
 }

@@ -94,7 +94,7 @@ TEST(malformed_line_is_skipped)
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
-		IGNORE_RESULT(snprintf(text, sizeof(text), "%s\nok 1\n", bad[i]));
+		(void)snprintf(text, sizeof(text), "%s\nok 1\n", bad[i]);
 		check(text, "bad\nuntyped ok ok{} 1\n");
 	}
 	assert_string_equal(read_all(arena, STR("m{a=\"b\0c\"} 1\n")), "bad\n");

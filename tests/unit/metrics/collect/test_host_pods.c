@@ -60,7 +60,7 @@ prepare(const char *name)
 
 	for (char *p = path + strlen(t.root) + 1; (p = strchr(p, '/')) != NULL; *p++ = '/') {
 		*p = '\0';
-		IGNORE_RESULT(mkdir(path, 0700));
+		(void)mkdir(path, 0700);
 	}
 	return path;
 }

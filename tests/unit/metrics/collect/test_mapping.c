@@ -93,8 +93,8 @@ TEST(invalid_template_does_not_match)
 	for (i = 0; i < ARRAY_LEN(targets); i++) {
 		struct fixture *f;
 
-		IGNORE_RESULT(snprintf(yaml, sizeof(yaml),
-		    "[{match: 'm.*', target: '%s', signal: requests}]", targets[i]));
+		(void)snprintf(yaml, sizeof(yaml),
+		    "[{match: 'm.*', target: '%s', signal: requests}]", targets[i]);
 		f = fixture_new(yaml);
 		assert_null(mapped_name(f, i < 5 ? "m.a" : name, NULL, 0));
 		assert_null(mapped_name(f, "m.", NULL, 0));

@@ -75,7 +75,7 @@ fixture_free(struct fixture *f)
 	scrapes_close(f->scrapes);
 	http_server_free(f->server);
 	uv_close((uv_handle_t *)&f->step, NULL);
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	arena_free(f->arena);
 	mem_free(f);
@@ -101,7 +101,7 @@ scrape(struct fixture *f, const char *text)
 	scrapes_poll(f->scrapes); /* Starts the request. */
 	f->deadline_ns = clock_mono_ns() + WAIT_MS * NS_PER_MS;
 	uv_timer_start(&f->step, on_step, STEP_MS, STEP_MS);
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	uv_timer_stop(&f->step);
 	scrapes_poll(f->scrapes);
 }

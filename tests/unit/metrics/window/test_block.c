@@ -322,9 +322,9 @@ TEST(many_keys_take_several_records)
 			    .n_latency = ARRAY_LEN(pairs),
 			    .sums.requests = ARRAY_LEN(pairs) } };
 
-		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/a/b/%zu", i));
+		(void)snprintf(key, sizeof(key), "eu/a/b/%zu", i);
 		spec.bucket.key = str_from_c(key);
-		IGNORE_RESULT(send_report(store, &spec, START));
+		(void)send_report(store, &spec, START);
 	}
 	assert_int_equal(window_store_write_block(store,
 			     &(struct block_span){ START, WINDOW_INTERVAL_S, 10 }, true, &disk),

@@ -167,7 +167,7 @@ TEST(idle_key_is_reported_until_evicted)
 		assert_int_equal(buckets.len, 1);
 		assert_int_equal(number(buckets.items[0], "start"), now - 1);
 	}
-	IGNORE_RESULT(buckets_flush(set, arena, 701).len);
+	(void)buckets_flush(set, arena, 701);
 	assert_int_equal(buckets_flush(set, arena, 702).len, 0);
 	arena_free(arena);
 	buckets_free(set);
@@ -208,7 +208,7 @@ TEST(backward_clock_step_does_not_stall_flush)
 
 	add(set, (struct outcome){ .duration_ms = 1 }, 5000);
 	add(set, (struct outcome){ .duration_ms = 1 }, 1000);
-	IGNORE_RESULT(buckets_flush(set, arena, 1001).len);
+	(void)buckets_flush(set, arena, 1001);
 	add(set, (struct outcome){ .duration_ms = 1 }, 1001);
 	buckets = buckets_flush(set, arena, 1002);
 	assert_int_equal(buckets.len, 1);
@@ -226,7 +226,7 @@ TEST(number_of_keys_is_limited)
 	int i, accepted = 0;
 
 	for (i = 0; i < BUCKETS_KEYS_MAX + 10; i++) {
-		IGNORE_RESULT(snprintf(key, sizeof(key), "key-%d", i));
+		(void)snprintf(key, sizeof(key), "key-%d", i);
 		accepted += buckets_add_outcome(set, str_from_c(key), &outcome, 1);
 	}
 	assert_int_equal(accepted, BUCKETS_KEYS_MAX);

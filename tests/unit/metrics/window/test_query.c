@@ -546,9 +546,9 @@ TEST(late_reports_cover_a_gap)
 				.bucket = { .key = TARGET, .start_s = s } };
 
 			/* Two reports of one second count as one agent. */
-			IGNORE_RESULT(send_report(store, &spec, NOW + 22));
+			(void)send_report(store, &spec, NOW + 22);
 			spec.seq += 100;
-			IGNORE_RESULT(send_report(store, &spec, NOW + 22));
+			(void)send_report(store, &spec, NOW + 22);
 		}
 		window_store_tick(store, NOW + 23 + a);
 		assert_int_equal(known(store, 60, NOW + 22), a == 0 ? 60 - 20 : 60);

@@ -53,8 +53,8 @@ TEST(replay_returns_the_recorded_results)
 		assert_int_equal(window_store_streak(stores[i], CIRCUIT, 10, NOW), 0);
 		assert_int_equal(window_store_streaks(stores[i], CIRCUIT, 10, NOW, streaks[i], 4),
 		    2);
-		IGNORE_RESULT(window_store_flow(stores[i], CIRCUIT, 0, NOW - WINDOW_EXACT_S, NOW,
-		    flows[i]));
+		(void)window_store_flow(stores[i], CIRCUIT, 0, NOW - WINDOW_EXACT_S, NOW,
+		    flows[i]);
 		if (i == 0)
 			stores[1] = window_store_from_recording(arena,
 			    round_trip(arena, window_store_record_end(stores[0])));
@@ -77,7 +77,7 @@ TEST(unrecorded_query_is_reported)
 	struct window_store *store = busy_store(), *replay;
 
 	window_store_record_begin(store, arena, 0);
-	IGNORE_RESULT(read_window(store, CIRCUIT, 30, NOW));
+	(void)read_window(store, CIRCUIT, 30, NOW);
 	replay = window_store_from_recording(arena, window_store_record_end(store));
 	assert_false(read_window(replay, TARGET, 30, NOW)->known);
 	assert_non_null(strstr(window_store_replay_miss(replay), "deployment/web"));

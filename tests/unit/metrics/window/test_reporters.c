@@ -52,7 +52,7 @@ report_each_second(struct window_store *store, const char *agent, int64_t from_s
 			.bucket = {
 			    .key = TARGET, .start_s = s + ahead_s - 1, .sums.requests = 10 } };
 
-		IGNORE_RESULT(send_report(store, &spec, s));
+		(void)send_report(store, &spec, s);
 	}
 }
 
@@ -66,7 +66,7 @@ TEST(region_cannot_take_all_agent_slots)
 
 	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
 	do { /* The first report differs from that of us only in its region. */
-		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", n++));
+		(void)snprintf(name, sizeof(name), "%d", n++);
 		eu.agent = str_from_c(name);
 	} while (window_store_add(store, &eu, NOW) == WINDOW_ACCEPTED);
 	assert_int_equal(n, WINDOW_AGENTS_MAX * 3 / 4);
@@ -251,7 +251,7 @@ TEST(each_zone_has_windows_of_its_own)
 				.buckets = &bucket,
 				.n_buckets = 1 };
 
-			IGNORE_RESULT(snprintf(name, sizeof(name), "n%u", i));
+			(void)snprintf(name, sizeof(name), "n%u", i);
 			report.agent = str_from_c(name);
 			assert_int_equal(window_store_add(store, &report, s), WINDOW_ACCEPTED);
 		}
@@ -371,9 +371,9 @@ TEST(unwatched_keys_cannot_displace_watched_ones)
 		for (i = 0; i < 1100; i++) {
 			struct report_spec spec = { .epoch = 1, .seq = i };
 
-			IGNORE_RESULT(snprintf(agent, sizeof(agent), "a%u", a));
+			(void)snprintf(agent, sizeof(agent), "a%u", a);
 			spec.agent = agent;
-			IGNORE_RESULT(snprintf(key, sizeof(key), "eu/x/y/%u", a * 10000 + i));
+			(void)snprintf(key, sizeof(key), "eu/x/y/%u", a * 10000 + i);
 			spec.bucket = (struct metric_bucket){ .key = str_from_c(key),
 				.start_s = NOW };
 			accepted += send_report(store, &spec, NOW) == WINDOW_ACCEPTED;
@@ -385,7 +385,7 @@ TEST(unwatched_keys_cannot_displace_watched_ones)
 	assert_int_equal(window_store_counters(store, NOW).unknown, WINDOW_UNKNOWN_MAX);
 	window_store_watch_begin(store);
 	for (i = 0; i < 2000; i++) {
-		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/shop/target/%u", i));
+		(void)snprintf(key, sizeof(key), "eu/shop/target/%u", i);
 		watch.key = str_from_c(key);
 		window_store_watch(store, &watch);
 	}

@@ -41,7 +41,7 @@ bucket_at(unsigned a, int64_t s)
 static struct str
 agent_name(unsigned a)
 {
-	IGNORE_RESULT(snprintf(names[a], sizeof(names[a]), "n%u", a));
+	(void)snprintf(names[a], sizeof(names[a]), "n%u", a);
 	return str_from_c(names[a]);
 }
 
@@ -304,8 +304,8 @@ TEST(coverage_is_active_over_expected_agents)
 	window_store_read(store, KEY, 10, NOW, &stats);
 	assert_false(stats.known);
 	for (a = 0; a < 4; a++)
-		IGNORE_RESULT(send(store, a, NOW - 20, NOW - 20));
-	IGNORE_RESULT(send(store, 0, NOW - 1, NOW));
+		(void)send(store, a, NOW - 20, NOW - 20);
+	(void)send(store, 0, NOW - 1, NOW);
 	window_store_read(store, KEY, 10, NOW, &stats);
 	assert_int_equal(stats.agents_expected, 4);
 	assert_int_equal(stats.agents_active, 1);
@@ -619,7 +619,7 @@ crowded_key(int i)
 {
 	static char key[64];
 
-	IGNORE_RESULT(snprintf(key, sizeof(key), "eu/shop/d/%d", i));
+	(void)snprintf(key, sizeof(key), "eu/shop/d/%d", i);
 	return key;
 }
 

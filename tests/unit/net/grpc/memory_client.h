@@ -152,14 +152,14 @@ static inline void
 client_send(struct client *client, struct client_call *call, struct str message)
 {
 	client_frame(&call->request, message);
-	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
+	(void)nghttp2_session_resume_data(client->h2, call->stream);
 }
 
 static inline void
 client_end(struct client *client, struct client_call *call)
 {
 	call->keep_open = false;
-	IGNORE_RESULT(nghttp2_session_resume_data(client->h2, call->stream));
+	(void)nghttp2_session_resume_data(client->h2, call->stream);
 }
 
 /* A request header that adds to or replaces the defaults. */

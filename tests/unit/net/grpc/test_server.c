@@ -173,7 +173,7 @@ flood_key_updates(struct scenario *scenario, SSL *ssl, int fd)
 		assert_true(SSL_key_update(ssl, SSL_KEY_UPDATE_REQUESTED) == 1 &&
 		    SSL_do_handshake(ssl) == 1);
 	len = BIO_get_mem_data(SSL_get_wbio(ssl), &bytes);
-	IGNORE_RESULT(file_write_all(fd, bytes, (size_t)len, NULL));
+	(void)file_write_all(fd, bytes, (size_t)len, NULL);
 	len = poll(&closed, 1, TIMEOUT_S * 1000);
 	atomic_store(&send_blocked, false);
 	return len > 0;
@@ -227,7 +227,7 @@ client_main(void *arg)
 	close(fd);
 	while (scenario->n_idle > 0)
 		close(fds[--scenario->n_idle]);
-	IGNORE_RESULT(uv_async_send(&scenario->done));
+	(void)uv_async_send(&scenario->done);
 	return NULL;
 }
 
@@ -342,7 +342,7 @@ TEST_WITH(unread_tls_output_closes_connection, certs_setup, certs_teardown)
 
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "m1");
 	scenario.listener.pki = certs_open(certs, "m1");
-	IGNORE_RESULT(serve(&scenario));
+	(void)serve(&scenario);
 	assert_true(scenario.was_closed);
 	client_fini(&scenario.client);
 	pki_close(scenario.listener.pki);
@@ -414,7 +414,7 @@ TEST(send_does_not_free_its_own_call)
 	assert_int_equal(nghttp2_session_set_local_window_size(scenario.client.h2,
 			     NGHTTP2_FLAG_NONE, 0, 4 << 20),
 	    0);
-	IGNORE_RESULT(client_unary_call(&scenario.client, "/t.T/Keep", STR("hello"), NULL));
+	(void)client_unary_call(&scenario.client, "/t.T/Keep", STR("hello"), NULL);
 	client_write(&scenario.client, &out);
 	assert_int_equal(write(fd, out.data, out.len), out.len);
 	while (open_call == NULL)

@@ -395,7 +395,7 @@ TEST(incomplete_headers_time_out)
 	struct buf bytes = { 0 };
 
 	pump(f);
-	IGNORE_RESULT(client_unary_call(&f->client, "/t.T/Echo", STR("hello"), NULL));
+	(void)client_unary_call(&f->client, "/t.T/Echo", STR("hello"), NULL);
 	client_write(&f->client, &bytes);
 	bytes.data[FLAGS] &= (char)~NGHTTP2_FLAG_END_HEADERS;
 	assert_true(grpc_session_read(f->session, bytes.data,

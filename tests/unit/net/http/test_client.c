@@ -106,7 +106,7 @@ static const struct http_route routes[] = {
 static void
 copy_text(char *out, size_t size, struct str s)
 {
-	IGNORE_RESULT(snprintf(out, size, STR_FMT, (int)MIN(s.len, size - 1), s.p));
+	(void)snprintf(out, size, STR_FMT, (int)MIN(s.len, size - 1), s.p);
 }
 
 static void
@@ -152,7 +152,7 @@ fixture_free(struct fixture *f)
 {
 	http_client_free(f->client);
 	http_server_free(f->server);
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	mem_free(f);
 }
@@ -165,7 +165,7 @@ send_request(struct fixture *f, unsigned port, const char *path,
 	char url[128];
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", port, path));
+	(void)snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", port, path);
 	copy.url = url;
 	copy.fn = on_reply;
 	copy.owner = f;
@@ -176,7 +176,7 @@ static void
 wait_replies(struct fixture *f, size_t n)
 {
 	f->wanted = n;
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(f->n_results, n);
 }
 
@@ -211,7 +211,7 @@ raw_main(void *arg)
 		return NULL;
 	IGNORE_RESULT(read(fd, raw->request, sizeof(raw->request) - 1));
 	if (raw->head != NULL)
-		IGNORE_RESULT(file_write_all(fd, raw->head, strlen(raw->head), &diag));
+		(void)file_write_all(fd, raw->head, strlen(raw->head), &diag);
 	for (i = 0; raw->response != NULL && i < MAX(raw->times, 1); i++)
 		if (file_write_all(fd, raw->response, strlen(raw->response), &diag) != OK)
 			break;
@@ -239,7 +239,7 @@ raw_start(struct raw_server *raw)
 static void
 raw_stop(struct raw_server *raw)
 {
-	IGNORE_RESULT(shutdown(raw->fd, SHUT_RDWR));
+	(void)shutdown(raw->fd, SHUT_RDWR);
 	assert_int_equal(pthread_join(raw->thread, NULL), 0);
 	close(raw->fd);
 }
@@ -570,7 +570,7 @@ TEST(server_stop_fails_deferred_requests)
 
 	send_request(f, server_port(f), "/later/x", &(struct http_call_options){ 0 }, NULL);
 	f->later_wanted = 1;
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(f->n_results, 0);
 	/* On a busy machine, the reply could otherwise overtake the stop. */
 	uv_timer_stop(f->reply_timer);
@@ -589,7 +589,7 @@ TEST(deferred_response_survives_disconnect)
 
 	send_request(f, server_port(f), "/later/x", &(struct http_call_options){ 0 }, &call);
 	f->later_wanted = 1;
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	(void)uv_run(&f->loop, UV_RUN_DEFAULT);
 	http_call_cancel(call);
 	send_request(f, server_port(f), "/later/y", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);

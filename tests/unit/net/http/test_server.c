@@ -96,7 +96,7 @@ send_chunks(uv_timer_t *timer)
 	if (streamer.flood || --streamer.chunks == 0) {
 		http_stream_end(streamer.stream);
 		streamer.stream = NULL;
-		IGNORE_RESULT(uv_timer_stop(timer));
+		(void)uv_timer_stop(timer);
 	}
 }
 
@@ -181,7 +181,7 @@ client_connect(struct client *client)
 	if (client->port != 0) {
 		rv = connect(fd, (struct sockaddr *)&tcp, sizeof(tcp));
 	} else {
-		IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s", client->path));
+		(void)snprintf(local.sun_path, sizeof(local.sun_path), "%s", client->path);
 		rv = connect(fd, (struct sockaddr *)&local, sizeof(local));
 	}
 	assert_int_equal(rv, 0);
@@ -202,10 +202,10 @@ open_extra(struct client *client, int fds[EXTRA_MAX])
 {
 	char request[128], response[4096];
 
-	IGNORE_RESULT(snprintf(request, sizeof(request),
+	(void)snprintf(request, sizeof(request),
 	    "GET %s HTTP/1.1\r\n"
 	    "Host: localhost\r\n\r\n",
-	    client->extra_path));
+	    client->extra_path);
 	for (unsigned i = 0; i < client->n_extra; i++) {
 		fds[i] = client_connect(client);
 		set_read_timeout(fds[i]);
@@ -226,13 +226,13 @@ client_main(void *arg)
 	open_extra(client, fds);
 	fd = client_connect(client);
 	set_read_timeout(fd);
-	IGNORE_RESULT(file_write_all(fd, client->request.p, client->request.len, &diag));
+	(void)file_write_all(fd, client->request.p, client->request.len, &diag);
 	while ((n = read(fd, chunk, sizeof(chunk))) > 0)
 		buf_add(&client->response, chunk, (size_t)n);
 	close(fd);
 	while (client->n_extra > 0)
 		close(fds[--client->n_extra]);
-	IGNORE_RESULT(uv_async_send(&client->done));
+	(void)uv_async_send(&client->done);
 	return NULL;
 }
 
@@ -463,8 +463,8 @@ TEST(unix_socket_serves_requests)
 	char address[64];
 	char *response;
 
-	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
-	    (int)getpid()));
+	(void)snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
+	    (int)getpid());
 	response = exchange(address, STR("GET /v1/things/x" HEAD "\r\n"));
 	assert_non_null(strstr(response, "[x]"));
 	assert_int_not_equal(access(address + 5, F_OK), 0);
@@ -513,8 +513,8 @@ TEST(unix_socket_does_not_replace_used_path)
 	struct stat st;
 	uv_loop_t loop;
 
-	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
-	    (int)getpid()));
+	(void)snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
+	    (int)getpid());
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(file_write_atomic(path, "x", 1, NULL), OK);
 	assert_int_equal(serve_at(address, 0, &server, &loop), ERR_EXISTS);
@@ -618,7 +618,7 @@ TEST(completing_inside_handler_aborts)
 	pid_t pid = fork();
 
 	if (pid == 0) {
-		IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
+		(void)setrlimit(RLIMIT_CORE, &none);
 		mem_free(exchange("127.0.0.1:0", STR("GET /v1/hurry" HEAD "\r\n")));
 		_exit(0);
 	}

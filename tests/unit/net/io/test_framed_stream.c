@@ -377,7 +377,7 @@ TEST(write_after_reset_raises_no_sigpipe)
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger)), 0);
 	close(fd);
 	for (int i = 0; i < 3; i++)
-		IGNORE_RESULT(net_stream_send(server.stream, "abc", 3));
+		(void)net_stream_send(server.stream, "abc", 3);
 	run_until(&server.n_closed, 1);
 	assert_int_not_equal(server.reason, OK);
 }

@@ -34,7 +34,7 @@ teardown(void **state)
 {
 	struct fixture *f = *state;
 
-	IGNORE_RESULT(file_remove_tree(f->dir, NULL));
+	(void)file_remove_tree(f->dir, NULL);
 	buf_fini(&f->tar);
 	arena_free(f->arena);
 	mem_free(f);

@@ -32,8 +32,8 @@ collect(void *owner, const struct http_request *request, struct http_response *r
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(f->token, sizeof(f->token), "%s",
-	    http_header(request, "Authorization")));
+	(void)snprintf(f->token, sizeof(f->token), "%s",
+	    http_header(request, "Authorization"));
 	if (f->n_failures > 0) {
 		f->n_failures--;
 		response->status = 503;
@@ -70,8 +70,8 @@ setup(void **state)
 	assert_non_null(mkdtemp(f->dir));
 	f->metrics = metrics_new();
 	assert_int_equal(http_server_new(&f->loop, &config, &f->server, &diag), OK);
-	IGNORE_RESULT(snprintf(f->url, sizeof(f->url), "http://127.0.0.1:%u/c/logs",
-	    http_server_port(f->server)));
+	(void)snprintf(f->url, sizeof(f->url), "http://127.0.0.1:%u/c/logs",
+	    http_server_port(f->server));
 	*state = f;
 	return 0;
 }
@@ -152,7 +152,7 @@ expect_all(const struct fixture *f, unsigned n)
 		char expected[32];
 		ptrdiff_t found;
 
-		IGNORE_RESULT(snprintf(expected, sizeof(expected), "{\"n\":%u,", i));
+		(void)snprintf(expected, sizeof(expected), "{\"n\":%u,", i);
 		found = str_find(buf_str(&f->got), str_from_c(expected), at);
 		assert_true(found >= (ptrdiff_t)at);
 		at = (size_t)found + 1;

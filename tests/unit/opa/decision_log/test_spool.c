@@ -64,7 +64,7 @@ expect(struct fixture *f, size_t max, const char *expected)
 {
 	struct buf found = { 0 };
 
-	IGNORE_RESULT(spool_peek(f->spool, max, &found));
+	(void)spool_peek(f->spool, max, &found);
 	assert_string_equal(buf_cstr(&found), expected);
 	buf_fini(&found);
 }
@@ -80,7 +80,7 @@ oldest(const struct fixture *f, char ret[128])
 	while ((entry = readdir(dir)) != NULL)
 		if (entry->d_name[0] != '.' &&
 		    (ret[0] == '\0' || strcmp(entry->d_name, ret + strlen(f->dir) + 1) < 0))
-			IGNORE_RESULT(snprintf(ret, 128, "%s/%.40s", f->dir, entry->d_name));
+			(void)snprintf(ret, 128, "%s/%.40s", f->dir, entry->d_name);
 	closedir(dir);
 }
 
@@ -160,7 +160,7 @@ TEST(full_spool_evicts_the_oldest_events)
 	size_t n;
 
 	for (unsigned i = 0; i < 200; i++) {
-		IGNORE_RESULT(snprintf(event, sizeof(event), "{%03u%0900u}\n", i, 0u));
+		(void)snprintf(event, sizeof(event), "{%03u%0900u}\n", i, 0u);
 		add(f, event);
 		assert_true(spool_bytes(f->spool) <= SPOOL_BYTES);
 	}
@@ -183,7 +183,7 @@ TEST(ack_after_eviction_is_ignored)
 
 	add(f, "{first}\n");
 	expect(f, ALL, "{first}");
-	IGNORE_RESULT(snprintf(event, sizeof(event), "{%0900u}\n", 0u));
+	(void)snprintf(event, sizeof(event), "{%0900u}\n", 0u);
 	for (unsigned i = 0; i < 200; i++)
 		add(f, event);
 	spool_ack(f->spool);

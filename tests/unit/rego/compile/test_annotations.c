@@ -12,7 +12,7 @@ parsed(struct arena *arena, const char *text, struct rego_errors *errors)
 	struct ast_module *module = NULL;
 
 	*errors = (struct rego_errors){ .arena = arena };
-	IGNORE_RESULT(parse_annotated(arena, "t.rego", str_from_c(text), REGO_V1, &module, errors));
+	(void)parse_annotated(arena, "t.rego", str_from_c(text), REGO_V1, &module, errors);
 	return module;
 }
 

@@ -141,7 +141,7 @@ TEST(many_retries_use_little_memory)
 	assert_int_equal(getrusage(RUSAGE_SELF, &before), 0);
 	assert_non_null(compile_text(arena, buf_cstr(&text), "", &errors));
 	assert_int_equal(getrusage(RUSAGE_SELF, &after), 0);
-#ifndef HAS_ADDRESS_SANITIZER /* It quarantines freed memory. */
+#ifndef __SANITIZE_ADDRESS__ /* It quarantines freed memory. */
 	assert_in_range(after.ru_maxrss - before.ru_maxrss, 0, KB_MAX);
 #endif
 	buf_fini(&text);

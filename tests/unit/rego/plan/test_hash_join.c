@@ -107,7 +107,7 @@ TEST(grouping_and_joining_use_linear_fuel)
 		uint64_t few = measure_fuel(linear[i], FEW, DEFAULT_MODE, true, &out);
 		uint64_t many;
 
-		IGNORE_RESULT(measure_fuel(linear[i], FEW, TRACED, true, &all));
+		(void)measure_fuel(linear[i], FEW, TRACED, true, &all);
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		many = measure_fuel(linear[i], MANY, DEFAULT_MODE, true, &out);
 		if (many > 10 * few)
@@ -171,11 +171,11 @@ TEST(join_results_match_full_scan)
 	for (size_t i = 0; i < 2 * ARRAY_LEN(edge_cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
 
-		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, DEFAULT_MODE, i % 2 != 0, &out));
-		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, TRACED, i % 2 != 0, &all));
+		(void)measure_fuel(edge_cases[i / 2], 40, DEFAULT_MODE, i % 2 != 0, &out);
+		(void)measure_fuel(edge_cases[i / 2], 40, TRACED, i % 2 != 0, &all);
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_clear(&out);
-		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, PRECOMPUTED, i % 2 != 0, &out));
+		(void)measure_fuel(edge_cases[i / 2], 40, PRECOMPUTED, i % 2 != 0, &out);
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_fini(&out);
 		buf_fini(&all);

@@ -20,7 +20,7 @@ set_up(void **state)
 
 	f->arena = arena_new();
 	f->errors.arena = f->arena;
-	IGNORE_RESULT(snprintf(f->dir, sizeof(f->dir), "/tmp/test_loader_XXXXXX"));
+	(void)snprintf(f->dir, sizeof(f->dir), "/tmp/test_loader_XXXXXX");
 	assert_non_null(mkdtemp(f->dir));
 	*state = f;
 	return 0;

@@ -16,7 +16,7 @@ temporary_dir(void)
 	struct buf path = { 0 };
 
 	buf_printf(&path, "%s/regent-store-XXXXXX", base == NULL ? "/tmp" : base);
-	IGNORE_RESULT(buf_cstr(&path));
+	(void)buf_cstr(&path);
 	assert_non_null(mkdtemp(path.data));
 	return buf_take(&path);
 }

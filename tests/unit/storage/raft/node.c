@@ -378,8 +378,8 @@ give_way_if_behind(void)
 	cluster_status(node.cluster, &status);
 	for (size_t i = 1; i < status.n_members; i++)
 		if (status.members[i].applied_ahead_ms >= 1000)
-			IGNORE_RESULT(cluster_transfer(node.cluster, status.members[i].id,
-			    on_transferred, NULL, NULL));
+			(void)cluster_transfer(node.cluster, status.members[i].id,
+			    on_transferred, NULL, NULL);
 }
 
 static void
@@ -404,7 +404,7 @@ on_load(void *data)
 		if (limit_was_reached(LIMIT_ID_RAFT_BACKLOG))
 			write_line(node.notes_fd, "backlog is full");
 		if (cluster_is_leader(node.cluster))
-			IGNORE_RESULT(cluster_read(node.cluster, on_read, NULL));
+			(void)cluster_read(node.cluster, on_read, NULL);
 	}
 	give_way_if_behind();
 	publish_status();

@@ -24,7 +24,7 @@ extern struct node_load {
  * falsifies its digest, and BASE/pause stops the load. */
 void node_path(uint64_t id, const char *name, char out[256]);
 /* Runs the node and never returns. */
-void node_main(uint64_t id) NORETURN;
+[[noreturn]] void node_main(uint64_t id);
 /* Starts a node in BASE/`sub` with this applied index, writes any error to the
  * file `error`, and returns the result. */
 enum err node_try(uint64_t id, const char *sub, uint64_t applied);

@@ -71,7 +71,7 @@ read_file(uint64_t id, const char *name, struct buf *buf)
 
 	node_path(id, name, path);
 	buf_clear(buf);
-	IGNORE_RESULT(file_read(path, 1 << 30, buf, NULL));
+	(void)file_read(path, 1 << 30, buf, NULL);
 }
 
 static bool
@@ -99,8 +99,8 @@ read_status(uint64_t id)
 	struct buf buf = { 0 };
 
 	read_file(id, "status", &buf);
-	IGNORE_RESULT(sscanf(buf_cstr(&buf), "%" SCNu64 " %" SCNu64 " %d %u", &seen.applied,
-	    &seen.committed, &seen.role, &seen.n_reads));
+	(void)sscanf(buf_cstr(&buf), "%" SCNu64 " %" SCNu64 " %d %u", &seen.applied,
+	    &seen.committed, &seen.role, &seen.n_reads);
 	buf_fini(&buf);
 	return seen;
 }
@@ -154,7 +154,7 @@ pause_load(bool on)
 	if (on)
 		close(open(path, O_CREAT | O_WRONLY, 0600));
 	else
-		IGNORE_RESULT(unlink(path));
+		(void)unlink(path);
 }
 
 static bool

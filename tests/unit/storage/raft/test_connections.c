@@ -611,7 +611,7 @@ expect_closed(const void *bytes, size_t len)
 	int64_t end = clock_mono_ns() + 8 * NS_PER_S;
 
 	assert_int_equal(net_address_parse(sides[1].address.address, &address, NULL), OK);
-	IGNORE_RESULT(connect(fd, (struct sockaddr *)&address.sockaddr, address.len));
+	(void)connect(fd, (struct sockaddr *)&address.sockaddr, address.len);
 	for (int i = 0; i < 20; i++)
 		uv_run(&loop, UV_RUN_NOWAIT);
 	assert_int_equal(write(fd, bytes, len), (ssize_t)len);

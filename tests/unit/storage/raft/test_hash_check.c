@@ -62,7 +62,7 @@ TEST(peer_ahead_is_compared_after_catching_up)
 	for (uint64_t i = 101; i <= 110; i++)
 		hash_check_applied(&agree, i, 1000 + i);
 	/* The next report is ahead again, and the pending one is kept. */
-	IGNORE_RESULT(hash_check_report(&agree, 2, 120, 6));
+	(void)hash_check_report(&agree, 2, 120, 6);
 	assert_int_equal(other->differs_at, 103);
 }
 

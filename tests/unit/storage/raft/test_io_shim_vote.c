@@ -134,7 +134,7 @@ TEST(wait_for_votes_doubles_up_to_a_limit_and_returns_with_a_leader)
 		assert_in_range(time_election(), (extra_timeouts[i] + 1) * ELECTION_MS - TICK_MS,
 		    (extra_timeouts[i] + 2) * ELECTION_MS + TICK_MS);
 	heartbeat(2, node.raft.current_term, 1, 1, 1);
-	IGNORE_RESULT(time_election());
+	(void)time_election();
 	assert_in_range(time_election(), ELECTION_MS - TICK_MS, 2 * ELECTION_MS + TICK_MS);
 }
 

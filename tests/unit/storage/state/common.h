@@ -41,7 +41,7 @@ fixture_new(void)
 	struct buf path = { 0 };
 
 	buf_printf(&path, "%s/regent-state-XXXXXX", base == NULL ? "/tmp" : base);
-	IGNORE_RESULT(buf_cstr(&path));
+	(void)buf_cstr(&path);
 	assert_non_null(mkdtemp(path.data));
 	f->dir = buf_take(&path);
 	f->arena = arena_new();

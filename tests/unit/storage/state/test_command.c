@@ -218,7 +218,7 @@ TEST(corrupt_entry_is_fatal_and_changes_nothing)
 				     &f->diag),
 		    ERR_CORRUPT);
 	copy[bytes.len - 1] = 'x'; /* in the padding, or the command's text */
-	IGNORE_RESULT(apply_and_commit(f->state, 1, 1, str_from(copy, bytes.len), &results, NULL));
+	(void)apply_and_commit(f->state, 1, 1, str_from(copy, bytes.len), &results, NULL);
 	state_results_free(results);
 	after = status_of(f);
 	assert_same_status(&before, &after);

@@ -19,7 +19,7 @@ content(struct fixture *f, const char *key)
 	struct state_view *view = view_of(f);
 	struct buf text = { 0 };
 
-	IGNORE_RESULT(state_data_read(view, row, &text, NULL));
+	(void)state_data_read(view, row, &text, NULL);
 	state_view_close(view);
 	return text.len == 0 ? "" : buf_move(f->arena, &text).p;
 }
@@ -244,7 +244,7 @@ TEST(document_count_is_limited)
 	char path[16];
 
 	for (int i = 0; i < STATE_DATA_DOCS_MAX; i++) {
-		IGNORE_RESULT(snprintf(path, sizeof(path), "d%d", i));
+		(void)snprintf(path, sizeof(path), "d%d", i);
 		puts_document(f, "*", path, "1");
 	}
 	assert_int_equal(put_document(f, "*", "more", "1", "")->code, ERR_LIMIT);
