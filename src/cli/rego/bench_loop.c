@@ -130,8 +130,9 @@ measure_json(const struct measure_stats *measured, const struct measure_options 
     struct arena *arena, struct buf *out)
 {
 	struct figure figure;
+	size_t n = timer(measured, opts, arena, &figure);
 
-	add_json(measured, opts, &figure, timer(measured, opts, arena, &figure), arena, out);
+	add_json(measured, opts, &figure, n, arena, out);
 }
 
 static void

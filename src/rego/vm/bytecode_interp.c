@@ -336,7 +336,13 @@ vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code)
 	struct loop *loop;
 	double above, below;
 	int64_t x, y;
+#ifdef __clang__
+	/* clang 22 crashes when it widens this counter of the loops in do_NEAR_COMPARE to 64 bits
+	 * (the pass indvars), so it gets a counter that is already as wide. */
+	size_t next;
+#else
 	uint32_t next;
+#endif
 	int status;
 
 	GO;
