@@ -5,7 +5,7 @@
 
 /* The build generates the text from policies/scaling/scaling.rego. */
 static const unsigned char policy_text[] = {
-#embed <src/rego/default_policy.rego> suffix(, 0)
+#embed "src/rego/default_policy.rego" suffix(, 0)
 };
 
 const struct rego_source rego_default_policy = {

@@ -221,9 +221,11 @@ serve_metrics(void *owner, const struct http_request *request, struct http_respo
 	metrics_render(listeners->runtime->metrics, &response->body);
 }
 
-/* The build inlines the schemas into the openapi.json of this folder. */
+/* The angle brackets select the build's copy of openapi.json, which has the schemas inlined. */
 static const unsigned char openapi_text[] = {
+/* clang-format off */
 #embed <openapi.json>
+/* clang-format on */
 };
 
 static void

@@ -7,7 +7,7 @@
 #include "controller/runtime/oidc.h"
 
 static const unsigned char page_gz[] = {
-#embed <src/controller/dashboard/page.html.gz>
+#embed "src/controller/dashboard/page.html.gz"
 };
 
 static const struct http_field page_fields[] = {

@@ -8,16 +8,16 @@
 #include "decision/policy/check_internal.h"
 
 static const unsigned char circuit_answer[] = {
-#embed <src/decision/policy/schema/circuit-answer.min.json>
+#embed "src/decision/policy/schema/circuit-answer.min.json"
 };
 static const unsigned char circuit_input[] = {
-#embed <src/decision/policy/schema/circuit-input.min.json>
+#embed "src/decision/policy/schema/circuit-input.min.json"
 };
 static const unsigned char scaling_answer[] = {
-#embed <src/decision/policy/schema/scaling-answer.min.json>
+#embed "src/decision/policy/schema/scaling-answer.min.json"
 };
 static const unsigned char scaling_input[] = {
-#embed <src/decision/policy/schema/scaling-input.min.json>
+#embed "src/decision/policy/schema/scaling-input.min.json"
 };
 
 static const struct {
