@@ -277,7 +277,7 @@ agent_open(struct agent *agent, const struct agent_config *config, struct diag *
 	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers, agent->actuator,
 	    on_state_changed, agent);
 	agent_sync_on_pod_cpu(agent->sync, on_pod_cpu);
-	agent->operator= operator_new(runtime, agent->state, agent->kubernetes, agent->actuator,
+	agent->operator = operator_new(runtime, agent->state, agent->kubernetes, agent->actuator,
 	    agent->sync);
 	e = agent_listeners_open(runtime, agent->state, agent->breakers, agent->ingest, agent->api,
 	    agent->envoy, agent->sync, &agent->listeners, diag);
@@ -365,7 +365,7 @@ on_stop_signal(void *data)
 	agent->listeners = NULL;
 	actuator_stop(agent->actuator);
 	operator_free(agent->operator); /* It must not write beside its successor. */
-	agent->operator= NULL;
+	agent->operator = NULL;
 	envoy_stop(agent->envoy);
 	agent_ingest_stop(agent->ingest);
 	breakers_flush(agent->breakers);

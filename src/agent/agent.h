@@ -27,8 +27,8 @@
 /* Runs an agent until the process receives a stop signal, then shuts it down
  * gracefully. Notifies the service manager once the agent is ready. Returns an error
  * only if the agent cannot start. `config` must stay valid until the process exits. */
-[[nodiscard]] enum err agent_run(const struct agent_config *config, struct config_reloader *reloader,
-    struct diag *diag);
+[[nodiscard]] enum err agent_run(const struct agent_config *config,
+    struct config_reloader *reloader, struct diag *diag);
 
 /* Receives the revision that the agent has applied, or 0 while it is catching up. */
 typedef void agent_progress_fn(void *arg, uint64_t revision);

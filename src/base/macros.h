@@ -9,7 +9,7 @@
 #define LIKELY(x) __builtin_expect(!!(x), 1)
 #define UNUSED(x) ((void)(x))
 #define ARRAY_LEN(a) (sizeof(a) / sizeof((a)[0]))
-#define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr)-offsetof(type, member)))
+#define CONTAINER_OF(ptr, type, member) ((type *)(void *)((char *)(ptr) - offsetof(type, member)))
 
 /* Discards the result of a function that glibc marks with warn_unused_result, such as write().
  * A cast to void, which serves for all other functions, does not silence gcc there. */

@@ -75,8 +75,7 @@ namespace_share_add(struct namespace_share *share, struct str namespace, uint64_
 	if (holder == NULL) {
 		holder = mem_zalloc(sizeof(*holder) + namespace.len);
 		memcpy(holder->name, namespace.p, namespace.len);
-		(void)map_put(&share->holders, str_from(holder->name, namespace.len),
-		    holder);
+		(void)map_put(&share->holders, str_from(holder->name, namespace.len), holder);
 	}
 	holder->used += n;
 }

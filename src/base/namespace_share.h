@@ -29,8 +29,8 @@ bool namespace_share_has_room(const struct namespace_share *share, struct str na
     uint64_t n);
 
 /* Returns OK if `namespace` may hold `n` more, and otherwise namespace_share_refuse(). */
-[[nodiscard]] enum err namespace_share_check(const struct namespace_share *share, struct str namespace,
-    uint64_t n, struct diag *diag);
+[[nodiscard]] enum err namespace_share_check(const struct namespace_share *share,
+    struct str namespace, uint64_t n, struct diag *diag);
 
 /* Tells the observer that `namespace` gets no more, and returns ERR_BUSY with the reason. */
 enum err namespace_share_refuse(const struct namespace_share *share, struct str namespace,

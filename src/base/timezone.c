@@ -447,8 +447,8 @@ tz_version(char out[TZ_VERSION_MAX])
 	if (file_read(buf_cstr(&path), TZ_DATABASE_MAX, &bytes, NULL) == OK &&
 	    str_starts_with(buf_str(&bytes), begin))
 		for (; n + 1 < TZ_VERSION_MAX && begin.len + n < bytes.len &&
-		     bytes.data[begin.len + n] > ' ';
-		     n++)
+		    bytes.data[begin.len + n] > ' ';
+		    n++)
 			out[n] = (char)bytes.data[begin.len + n];
 	out[n] = '\0';
 	buf_fini(&path);

@@ -98,8 +98,8 @@ enum config_result config_load(const struct config_program *program, int argc, c
     struct arena *arena, void *config, const char **ret_subcommand, struct diag *diag);
 /* Works like config_load() in a running daemon. It prints nothing, and rejects a file
  * that cannot be read twice, such as a pipe. */
-[[nodiscard]] enum err config_load_again(const struct config_program *program, int argc, char **argv,
-    struct arena *arena, void *config, struct diag *diag);
+[[nodiscard]] enum err config_load_again(const struct config_program *program, int argc,
+    char **argv, struct arena *arena, void *config, struct diag *diag);
 /* Appends a commented example configuration file. */
 void config_example(const struct config_program *program, struct buf *out);
 

@@ -24,7 +24,8 @@ struct preflight_listener {
 
 /* Returns ERR_INVAL unless the certificate is valid now, and appends a sentence with its
  * expiry. Does nothing if `pki` or `summary` is NULL. */
-[[nodiscard]] enum err preflight_expiry(const struct pki *pki, struct buf *summary, struct diag *diag);
+[[nodiscard]] enum err preflight_expiry(const struct pki *pki, struct buf *summary,
+    struct diag *diag);
 
 /* Returns ERR_INVAL unless the command is empty or execvp() would find its program. */
 [[nodiscard]] enum err preflight_command(const char *key, const struct config_list *command,

@@ -4,7 +4,7 @@
 
 #include "base/base.h"
 
-#define S_TO_NS(s) ((s)*NS_PER_S)
+#define S_TO_NS(s) ((s) * NS_PER_S)
 
 /* With reports from fewer than half of the expected agents, the metrics may not describe the
  * fleet, so a target counts as without metrics and no circuit changes state. */

@@ -747,7 +747,7 @@ eval_rule(const struct rego_query *query, const struct rego_eval *eval, struct a
 	struct {
 		struct rego_result result;
 		struct value v;
-	} * one;
+	} *one;
 	struct value v;
 	enum err e;
 

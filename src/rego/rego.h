@@ -135,8 +135,8 @@ void rego_policy_print(const struct rego_policy *policy, struct buf *out);
     const struct rego_options *options, struct rego_query **ret, struct rego_errors *errors);
 /* Prepares a query for the path of rule `i`, in about a third of the time that
  * rego_prepare() takes. */
-[[nodiscard]] enum err rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
-    struct rego_errors *errors);
+[[nodiscard]] enum err rego_prepare_rule(struct rego_policy *policy, size_t i,
+    struct rego_query **ret, struct rego_errors *errors);
 /* Prepares a query for the members that rule `i` alone adds to its document. The rule must not be
  * a function or a default, nor have an `else`. Each solution has two expressions: the key, and
  * the value or true. For `p := value`, the key is true, and for `p.a.b := value` it is "a".

@@ -159,8 +159,8 @@ value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
 
 	assert(op == VALUE_ADD || op == VALUE_MUL);
 	for (; first.tag == VALUE_INT && i < n && numbers[i].tag == VALUE_INT &&
-	     int64_arith(op, first.i, numbers[i].i, &next);
-	     i++)
+	    int64_arith(op, first.i, numbers[i].i, &next);
+	    i++)
 		first.i = next;
 	mpz_init_set_ui(acc, op == VALUE_MUL);
 	e = fold_one(arena, op, first, acc, diag);

@@ -210,7 +210,8 @@ struct value value_object_from(struct value_pair *pairs, size_t n);
 struct value value_object_sorted(const struct value_pair *pairs, size_t n);
 /* Works like value_object_from(), but returns ERR_CONFLICT if a key has two
  * different values. */
-[[nodiscard]] enum err value_object_from_strict(struct value_pair *pairs, size_t n, struct value *ret);
+[[nodiscard]] enum err value_object_from_strict(struct value_pair *pairs, size_t n,
+    struct value *ret);
 
 /* Returns the value for `key`, or NULL if it is absent or `object` is not an object. */
 const struct value *value_object_get(struct value object, struct value key);
@@ -284,8 +285,9 @@ bool value_to_u64(struct value v, uint64_t *ret);
 
 /* Computes the exact sum or product of `first` and `n` more integers. Returns
  * ERR_LIMIT beyond VALUE_DIGITS_MAX digits. */
-[[nodiscard]] enum err value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
-    const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
+[[nodiscard]] enum err value_integer_fold(struct arena *arena, enum value_arith op,
+    struct value first, const struct value *numbers, size_t n, struct value *ret,
+    struct diag *diag);
 /* Computes the floating-point sum or product of `n` numbers, as OPA does if any
  * is a fraction. Products use 53 bits. Returns ERR_LIMIT on overflow. */
 [[nodiscard]] enum err value_float_fold(struct arena *arena, enum value_arith op,

@@ -29,7 +29,7 @@ check_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 		assert(expr->every->key != NULL);
 	if (expr->kind != EXPR_CALL || expr->call.n != 3)
 		return false;
-	operator= expr->call.items[0];
+	operator = expr->call.items[0];
 	assert(operator->kind == TERM_REF);
 	if (operator->list.n == 1 && operator->list.items[0]->kind == TERM_VAR)
 		assert(!str_eq(operator->list.items[0]->var, STR("assign")));

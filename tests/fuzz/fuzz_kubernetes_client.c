@@ -186,7 +186,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			.deleted = on_deleted,
 			.owner = arena });
 	for (size_t at = 1; at + 3 < size && (end = str_find(input, STR("\f"), at + 3)) >= 0;
-	     at = (size_t)end + 1) {
+	    at = (size_t)end + 1) {
 		uint64_t code = 0;
 
 		status = str_to_u64(str_from(input.p + at, 3), &code) ? (unsigned)code : 200;

@@ -22,8 +22,7 @@ read_scrapes(struct str text)
 
 	series_query_set_dialect(&query, arena, VALUE_UNDEF);
 	for (size_t i = 0; text.len != 0 && i < 2; i++)
-		(void)series_totals_parse(str_from(text.p + i * (text.len / 2),
-						      text.len / 2),
+		(void)series_totals_parse(str_from(text.p + i * (text.len / 2), text.len / 2),
 		    &query, &totals[i], NULL);
 	series_totals_latency(&totals[0], &totals[1], 500, &builder);
 	series_totals_fini(&totals[0]);

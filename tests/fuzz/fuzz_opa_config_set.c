@@ -32,7 +32,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t n = 0;
 
 	for (char *line = strtok_r(text, "\n", &rest); line != NULL && n < LINES_MAX;
-	     line = strtok_r(NULL, "\n", &rest))
+	    line = strtok_r(NULL, "\n", &rest))
 		lines[n++] = line;
 	options.set.n = n;
 	if (opa_config_read(arena, &options, &config, &diag) == OK) {

@@ -50,10 +50,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	MUST(builtin_find(STR("base64.encode"))->fn(&ctx, &bytes, &text) == BUILTIN_OK);
 	arena_set_budget(arena, arena_bytes(arena) + BUDGET);
 	(void)call(arena, "crypto.x509.parse_certificates", text, none);
-	(void)call(arena, "crypto.x509.parse_and_verify_certificates", text,
-	    none);
-	(void)call(arena, "crypto.x509.parse_certificate_request", text,
-	    none);
+	(void)call(arena, "crypto.x509.parse_and_verify_certificates", text, none);
+	(void)call(arena, "crypto.x509.parse_certificate_request", text, none);
 	for (size_t i = 0; i < ARRAY_LEN(types); i++) {
 		pem = value_string_c(arena_printf(arena,
 		    "-----BEGIN %s-----\n" STR_FMT "\n-----END %s-----\n", types[i],

@@ -40,7 +40,8 @@ const char *hook_result_text(const struct hook_result *result, char text[HOOK_TE
 [[nodiscard]] enum err hook_parse_counts(struct arena *arena, struct str output,
     struct wire_counted *ret, struct diag *diag);
 /* Does the same for parsed output. */
-[[nodiscard]] enum err hook_read_counts(struct value v, struct wire_counted *ret, struct diag *diag);
+[[nodiscard]] enum err hook_read_counts(struct value v, struct wire_counted *ret,
+    struct diag *diag);
 
 /* Receives the result of a run, exactly once. Its strings are valid during the call. */
 typedef void hook_fn(void *owner, const struct hook_result *result);
@@ -64,7 +65,7 @@ struct hook_config {
 /* Starts a command in its own process group. `*ret` is valid until the callback
  * has run. Returns ERR_IO if the command cannot start and ERR_LIMIT if the
  * input is too large; the callback does not run after an error. */
-[[nodiscard]] enum err hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
-    struct diag *diag);
+[[nodiscard]] enum err hook_run(uv_loop_t *loop, const struct hook_config *config,
+    struct hook **ret, struct diag *diag);
 /* Sends SIGKILL to the command's process group. The callback still runs. */
 void hook_kill(struct hook *hook);

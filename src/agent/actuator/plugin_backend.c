@@ -197,7 +197,7 @@ collect_claims(void *data)
 	arena_free(shared->arena);
 	shared->arena = arena_new();
 	for (size_t i = 0; plugin_configs_count(actuator->runtime->config) != 0 &&
-	     state_cache_next_target(actuator->cache, &i, &key, &row);) {
+	    state_cache_next_target(actuator->cache, &i, &key, &row);) {
 		struct claim *claim;
 		struct str id;
 

@@ -445,8 +445,7 @@ admission_settle_counts(struct breakers *breakers, struct str key, uint64_t ende
 	/* A caller that checks the circuit makes no other calls. */
 	if (pool == NULL || !pool->probed)
 		started_ns -= COLLECTOR_DELAY_MS * NS_PER_MS;
-	(void)admission_settle_inferred(breakers, key, n, false, started_ns, now_ns,
-	    &generation);
+	(void)admission_settle_inferred(breakers, key, n, false, started_ns, now_ns, &generation);
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
 	    (generation != 0 || pool->tally.ended != 0))

@@ -281,7 +281,7 @@ match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n, bool
 	tracker->last_failed = !succeeded;
 	tracker->hanging = false;
 	for (enum match match = duration_ns < 0 ? MATCH_NEXT_OLDER : MATCH_SAME_AGE;
-	     match < MATCH__COUNT; match++)
+	    match < MATCH__COUNT; match++)
 		for (size_t i = 0; i < tracker->cohorts.n && n > 0; i++) {
 			struct cohort *cohort =
 			    &tracker->cohorts

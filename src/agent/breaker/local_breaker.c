@@ -85,8 +85,7 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets, int64
 	if (metric_report_parse(arena, fields, &report, &diag) != OK)
 		log_error("cannot parse the agent's own buckets: error=%s", diag.text);
 	else if (report.n_buckets != 0)
-		(void)window_store_add(breakers->local_windows, &report,
-		    now_ns / NS_PER_S);
+		(void)window_store_add(breakers->local_windows, &report, now_ns / NS_PER_S);
 	arena_free(arena);
 }
 
@@ -158,8 +157,7 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	if (query->requests < BREAKER_QUORUM_VOLUME || !exceeds_failure_threshold(query) ||
 	    blames_bad_requests(breakers, local, now_ns))
 		return;
-	(void)snprintf(text, sizeof(text),
-	    "the error rate of %.3g%% is at least %d%% (%llu calls)",
+	(void)snprintf(text, sizeof(text), "the error rate of %.3g%% is at least %d%% (%llu calls)",
 	    100 * (double)query->errors / (double)query->requests, LOCAL_FAILED_PERCENT,
 	    (unsigned long long)query->requests);
 	local_open_by_rate(breakers, local, query, text, now_ns);

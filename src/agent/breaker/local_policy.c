@@ -118,8 +118,7 @@ loop_time(struct local_policy *worker, struct str namespace)
 
 	if (spent_ns == NULL) {
 		spent_ns = arena_zalloc(worker->tick_arena, sizeof(*spent_ns));
-		(void)map_put(&worker->loop_ns, copy_str(worker->tick_arena, namespace),
-		    spent_ns);
+		(void)map_put(&worker->loop_ns, copy_str(worker->tick_arena, namespace), spent_ns);
 	}
 	return spent_ns;
 }

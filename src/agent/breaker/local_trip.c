@@ -245,8 +245,7 @@ local_trip_input(struct breakers *breakers, struct arena *arena, struct str key)
 	struct pipeline_local query = build_query(breakers, local);
 
 	/* Only the input is of interest, so the built-in policy serves as well as any. */
-	(void)pipeline_local_allows_trip(NULL, &query, &local->settings, clock_wall_ns(),
-	    arena);
+	(void)pipeline_local_allows_trip(NULL, &query, &local->settings, clock_wall_ns(), arena);
 	return query.input;
 }
 

@@ -26,8 +26,8 @@ service_key(char buffer[METRIC_KEY_MAX + 1], struct str key, struct str service)
 		name = str_from(name.p + last + 1, name.len - (size_t)last - 1);
 	if (service.len != 0)
 		name = service;
-	(void)snprintf(buffer, METRIC_KEY_MAX + 1, "%.*s/service/" STR_FMT,
-	    (int)MAX(slash, 0), key.p, STR_ARG(name));
+	(void)snprintf(buffer, METRIC_KEY_MAX + 1, "%.*s/service/" STR_FMT, (int)MAX(slash, 0),
+	    key.p, STR_ARG(name));
 	return str_from_c(buffer);
 }
 
@@ -52,8 +52,7 @@ rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n)
 	if (calls == NULL) {
 		calls = mem_zalloc(sizeof(*calls) + service.len + 1);
 		memcpy(calls->service_key, service.p, service.len);
-		(void)map_put(&breakers->rejected_calls, str_from_c(calls->service_key),
-		    calls);
+		(void)map_put(&breakers->rejected_calls, str_from_c(calls->service_key), calls);
 	}
 	calls->n += n;
 }

@@ -57,8 +57,8 @@ extern const struct config_program agent_program;
 
 /* Parses an authz-routes entry, "HOST/PREFIX=CIRCUIT", in which HOST may be empty. The
  * results borrow from `text`. Returns ERR_INVAL if it is malformed. */
-[[nodiscard]] enum err agent_route_read(const char *text, struct str *ret_host, struct str *ret_prefix,
-    struct str *ret_circuit, struct diag *diag);
+[[nodiscard]] enum err agent_route_read(const char *text, struct str *ret_host,
+    struct str *ret_prefix, struct str *ret_circuit, struct diag *diag);
 
 /* Parses an envoy-clusters entry, "CLUSTER=CIRCUIT". The results borrow from `text`.
  * Returns ERR_INVAL if it is malformed. */

@@ -278,8 +278,7 @@ settle_neutral(struct agent_ingest *ingest, struct str key, const struct reporte
 	if (!posted->has_generation)
 		generation = state_cache_circuit(ingest->cache, key)->generation;
 	if (posted->has_generation || outcome->neutral || outcome->health)
-		(void)admission_release(ingest->breakers, key, generation, outcome->count,
-		    now_ns);
+		(void)admission_release(ingest->breakers, key, generation, outcome->count, now_ns);
 	outcome->neutral |= posted->has_generation && outcome->rejected;
 }
 
@@ -300,12 +299,11 @@ settle(struct agent_ingest *ingest, struct str key, const struct reported_outcom
 	if (!has_result)
 		settle_neutral(ingest, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
-		(void)admission_settle(ingest->breakers, key, posted->generation,
-		    outcome->count, fails_probe, now_ns, &outcome->stale);
+		(void)admission_settle(ingest->breakers, key, posted->generation, outcome->count,
+		    fails_probe, now_ns, &outcome->stale);
 	else
-		(void)admission_settle_inferred(ingest->breakers, key, outcome->count,
-		    fails_probe, now_ns - MAX(duration_ns, 0) - body_ns, now_ns,
-		    &outcome->generation);
+		(void)admission_settle_inferred(ingest->breakers, key, outcome->count, fails_probe,
+		    now_ns - MAX(duration_ns, 0) - body_ns, now_ns, &outcome->generation);
 	if (!posted->is_late_break)
 		local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	if (outcome->rejected && !outcome->neutral) {

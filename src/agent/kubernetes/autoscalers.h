@@ -11,8 +11,8 @@ void autoscalers_free(struct autoscalers *autoscalers);
 
 /* Returns OK if all autoscalers of `namespace` are known, ERR_BUSY before that, or the
  * error of an informer. */
-[[nodiscard]] enum err autoscalers_status(const struct autoscalers *autoscalers, const char *namespace,
-    struct diag *diag);
+[[nodiscard]] enum err autoscalers_status(const struct autoscalers *autoscalers,
+    const char *namespace, struct diag *diag);
 
 /* Returns the kind and name of a workload's autoscaler, or "". Of several, it prefers
  * one that does not follow Regent. */

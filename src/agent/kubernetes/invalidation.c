@@ -22,6 +22,6 @@ workloads_invalidate(struct workloads *workloads, const char *reference)
 		return;
 	}
 	for (entry = map_get(&workloads->by_reference, str_from_c(reference)); entry != NULL;
-	     entry = entry->next_alias)
+	    entry = entry->next_alias)
 		workload_invalidate(entry);
 }

@@ -10,7 +10,8 @@ struct workload_key {
 };
 
 /* Splits a key. Returns ERR_INVAL if it cannot name a Kubernetes object. */
-[[nodiscard]] enum err workload_key_parse(struct str key, struct workload_key *ret, struct diag *diag);
+[[nodiscard]] enum err workload_key_parse(struct str key, struct workload_key *ret,
+    struct diag *diag);
 
 /* Returns a heap string that identifies an object regardless of its API version. */
 char *workload_reference(struct str api_version, struct str kind, struct str namespace,

@@ -5,7 +5,8 @@
 
 /* Keeps `entry->scale` current. Returns OK if it describes the object `uid`, ERR_BUSY
  * before that, or the error of the last read. */
-[[nodiscard]] enum err scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag);
+[[nodiscard]] enum err scale_refresh(struct workload_entry *entry, const char *uid,
+    struct diag *diag);
 
 /* Copies `write`, and records the uid and the size that it must find unchanged. */
 void scale_init_write(struct workload_entry *entry, const struct workload_write *write);

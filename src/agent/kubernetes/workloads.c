@@ -65,8 +65,7 @@ workloads_track(struct workloads *workloads, struct str key, bool enforce, bool 
 		entry = mem_zalloc(sizeof(*entry));
 		entry->workloads = workloads;
 		workload_state_init(&entry->public, key);
-		(void)map_put(&workloads->entries, str_from(entry->public.key, key.len),
-		    entry);
+		(void)map_put(&workloads->entries, str_from(entry->public.key, key.len), entry);
 	} else if (entry->enforce == enforce && entry->may_wake == may_wake) {
 		return &entry->public;
 	}

@@ -28,8 +28,7 @@ resource_new(struct resource_type *type, struct str id, struct value object)
 	r->namespace = k8s_strdup(object, "metadata.namespace");
 	r->name = k8s_strdup(object, "metadata.name");
 	r->uid = k8s_strdup(object, "metadata.uid");
-	(void)clock_parse_rfc3339(k8s_string(object, "metadata.creationTimestamp"),
-	    &r->created_ns);
+	(void)clock_parse_rfc3339(k8s_string(object, "metadata.creationTimestamp"), &r->created_ns);
 	(void)map_put(&type->op->resources, str_from_c(r->id), r);
 	return r;
 }

@@ -409,8 +409,7 @@ suspend(const struct plugin_call *call)
 	if (suspension == NULL) {
 		suspension = mem_zalloc(sizeof(*suspension) + key.len + 1);
 		memcpy(suspension->key, key.p, key.len);
-		(void)map_put(&plugin->suspensions, str_from_c(suspension->key),
-		    suspension);
+		(void)map_put(&plugin->suspensions, str_from_c(suspension->key), suspension);
 	}
 	suspension->until_ns = clock_mono_ns() +
 	    (int64_t)backoff_delay(first_ns, SUSPENSION_TIMEOUTS_MAX * first_ns,
@@ -519,7 +518,7 @@ dispatch(void *data)
 
 	check_liveness(plugin);
 	for (size_t i = 0;
-	     plugin->hello == NULL && (entry = map_next(&plugin->calls, &i)) != NULL;) {
+	    plugin->hello == NULL && (entry = map_next(&plugin->calls, &i)) != NULL;) {
 		struct plugin_call *call = entry->data;
 
 		if (call->sent_ns != 0 || call->failure.e != OK)

@@ -6,7 +6,7 @@ static const struct backend_series *
 find_series(const struct proxy_engine *engine, struct str name, struct str *ret_suffix)
 {
 	for (const struct backend_series *series = engine->series; series->metric != NULL;
-	     series++) {
+	    series++) {
 		size_t len = strlen(series->metric);
 
 		if (!str_starts_with(name, str_from(series->metric, len)) ||
@@ -82,8 +82,8 @@ add_durations(struct series_totals *durations, struct str suffix, const struct e
 	/* The bucket +Inf comes last, so a histogram with too many bounds gives no durations, and
 	 * the target reports them as missing. */
 	else if (str_eq_c(suffix, "_bucket"))
-		(void)series_totals_add_bucket(durations,
-		    exposition_labels(&s->sample, pairs), s->value);
+		(void)series_totals_add_bucket(durations, exposition_labels(&s->sample, pairs),
+		    s->value);
 }
 
 static void

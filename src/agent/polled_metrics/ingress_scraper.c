@@ -134,7 +134,7 @@ index_build(struct ingress_scraper *scraper)
 			continue;
 		add_alternative(&seen_namespaces, str_from_c(target->namespace->name), &namespaces);
 		for (size_t k = 0; (name = ingress_target_backend(target->ingress, k)) != NULL;
-		     k++) {
+		    k++) {
 			index_add(scraper, target, k);
 			add_alternative(&seen_names, str_from(name, strcspn(name, "/")), &names);
 		}

@@ -201,9 +201,8 @@ on_reply(void *owner, const struct http_reply *reply)
 static const char *
 address_problem(const struct pod *pod, bool local_cluster)
 {
-	static const struct egress_allowlist policies[] = {
-		[false] = { .fallback = EGRESS_REMOTE }, [true] = { .fallback = EGRESS_WITH_HOST }
-	};
+	static const struct egress_allowlist policies[] = { [false] = { .fallback = EGRESS_REMOTE },
+		[true] = { .fallback = EGRESS_WITH_HOST } };
 
 	if (pod->host_network)
 		return "it uses the host network, where the port may belong to the node";

@@ -184,9 +184,9 @@ serve_remote_write(void *owner, const struct http_request *request, struct http_
 		    "prometheus.WriteRequest");
 	} else {
 		response->status = 204;
-		set_collector_status(
-		    collector_set_remote_write(agent_ingest_collectors(listeners->ingest),
-			request->body, request->namespace, &diag),
+		set_collector_status(collector_set_remote_write(agent_ingest_collectors(listeners
+									->ingest),
+					 request->body, request->namespace, &diag),
 		    &diag, response);
 	}
 	agent_response_count(listeners->runtime->metrics, response);
@@ -225,7 +225,7 @@ serve_metrics(void *owner, const struct http_request *request, struct http_respo
 static const unsigned char openapi_text[] = {
 /* clang-format off */
 #embed <openapi.json>
-/* clang-format on */
+	/* clang-format on */
 };
 
 static void

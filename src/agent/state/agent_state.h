@@ -22,8 +22,8 @@ struct agent_state;
 
 /* Loads the saved state and starts compiling the saved bundle. A corrupt state file
  * is logged and ignored. Returns ERR_BUSY if another agent uses the data directory. */
-[[nodiscard]] enum err agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
-    struct diag *diag);
+[[nodiscard]] enum err agent_state_open(const struct agent_runtime *runtime,
+    struct agent_state **ret, struct diag *diag);
 
 /* Waits for the queued writes, and frees the state without saving it again. Accepts NULL. */
 void agent_state_close(struct agent_state *state);

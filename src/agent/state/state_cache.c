@@ -462,8 +462,7 @@ exceeds_row_limit(const struct state_cache *cache, struct value changes, bool sn
 	size_t n = snapshot ? changes.len : cache->rows.n;
 
 	for (uint32_t i = 0;
-	     !snapshot && i < changes.len && changes.len + cache->rows.n > STATE_CACHE_ROWS_MAX;
-	     i++)
+	    !snapshot && i < changes.len && changes.len + cache->rows.n > STATE_CACHE_ROWS_MAX; i++)
 		n += is_new(cache, changes.items[i]);
 	return n > STATE_CACHE_ROWS_MAX;
 }

@@ -37,8 +37,8 @@ enum state_cache_result {
  * directory is locked. A corrupt file yields OK and an empty cache, with
  * ERR_CORRUPT in `diag`, which must not be NULL. A damaged end of the file, which a
  * crash can leave, yields the state of the last complete save. */
-[[nodiscard]] enum err state_cache_open(const char *dir, const char *region, struct state_cache **ret,
-    struct diag *diag);
+[[nodiscard]] enum err state_cache_open(const char *dir, const char *region,
+    struct state_cache **ret, struct diag *diag);
 
 /* Frees the cache without saving it. Accepts NULL. */
 void state_cache_close(struct state_cache *cache);

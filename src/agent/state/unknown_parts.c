@@ -133,7 +133,7 @@ find_in_spec(const struct spec_field *f, enum row_object kind, struct value v, s
 	if ((f->type == SPEC_BOOL || f->type == SPEC_BOOL_OR_MAP) && v.tag == VALUE_STRING)
 		return describe(v, arena);
 	for (uint32_t i = 0;
-	     found == NULL && f->fields != NULL && v.tag == VALUE_OBJECT && i < v.len; i++) {
+	    found == NULL && f->fields != NULL && v.tag == VALUE_OBJECT && i < v.len; i++) {
 		struct str name = text_of(v.pairs[i].key);
 		const struct spec_field *member = spec_field_find(f, name);
 
@@ -231,7 +231,7 @@ select_members(struct value map, struct value names, struct arena *arena)
 	struct value result = map;
 
 	for (uint32_t i = 0; map.tag == VALUE_OBJECT && names.tag == VALUE_OBJECT && i < map.len;
-	     i++)
+	    i++)
 		if (!value_defined(value_get(names, map.pairs[i].key)))
 			result = value_object_without(arena, result, map.pairs[i].key);
 	return result;

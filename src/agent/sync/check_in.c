@@ -234,8 +234,7 @@ handle_response(struct check_in_peer *peer, struct arena *arena, const struct wi
 	peer->responded_ns = clock_mono_ns();
 	peer->member = msg->member;
 	peer->version = msg->version;
-	(void)snprintf(peer->cluster, sizeof(peer->cluster), STR_FMT,
-	    STR_ARG(msg->cluster));
+	(void)snprintf(peer->cluster, sizeof(peer->cluster), STR_FMT, STR_ARG(msg->cluster));
 	if (!is_foreign(peer))
 		set_members(sync, msg->members);
 	if (!is_foreign(peer) && msg->revision != UINT64_MAX)

@@ -78,8 +78,8 @@ typedef void agent_command_fn(void *arg, enum err e, const char *text, struct va
 /* Sends an admin command, which is repeated until a controller responds and is applied at
  * most once. Returns ERR_BUSY if SP_REQUESTS_MAX are pending, or ERR_LIMIT if it is too
  * large; `fn` is then not called. */
-[[nodiscard]] enum err agent_sync_command(struct agent_sync *sync, const char *cmd, struct value args,
-    struct str body, agent_command_fn *fn, void *arg, struct diag *diag);
+[[nodiscard]] enum err agent_sync_command(struct agent_sync *sync, const char *cmd,
+    struct value args, struct str body, agent_command_fn *fn, void *arg, struct diag *diag);
 
 /* Drops the pending commands without their callbacks. Their sender must call this before
  * agent_sync_close(). */

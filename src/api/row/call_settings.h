@@ -84,8 +84,8 @@ const struct call_field *call_field_find(const char *path);
 
 /* Validates one written field of `group`, or of the top level if that is "". If `v` is
  * undefined, validates only the name. Sets *ret_field unless `ret_field` is NULL. */
-[[nodiscard]] enum err call_settings_check_field(const char *group, struct value name, struct value v,
-    const struct call_field **ret_field, struct diag *diag);
+[[nodiscard]] enum err call_settings_check_field(const char *group, struct value name,
+    struct value v, const struct call_field **ret_field, struct diag *diag);
 
 /* Returns the settings with all defaults in `arena`, or undefined if everything is off. */
 struct value call_settings_value(struct arena *arena, const struct call_settings *settings,

@@ -96,7 +96,7 @@ exporter_uses_label(const struct exporter *exporter, struct str label)
 {
 	for (enum series_class kind = 0; kind < SERIES_SUCCESS; kind++)
 		for (const struct label_condition *c = exporter->conditions[kind];
-		     c != NULL && c->label != NULL; c++)
+		    c != NULL && c->label != NULL; c++)
 			if (matches(c->label, label, TEXT_NAME))
 				return true;
 	return false;
@@ -150,7 +150,7 @@ add_listed(struct arena *arena, struct dialect *dialect, enum series_class kind,
     const struct exporter *exporter)
 {
 	for (const struct label_condition *c = exporter->conditions[kind];
-	     c != NULL && c->label != NULL; c++)
+	    c != NULL && c->label != NULL; c++)
 		avec_push(arena, &dialect->conditions[kind], *c);
 }
 

@@ -175,8 +175,8 @@ plugin_parse_cpu_counters(struct arena *arena, struct value result, struct plugi
 		    PLUGIN_REPLICAS_MAX);
 	readings = arena_array(arena, list.len, sizeof(*readings));
 	for (; n < list.len && read_reading(list.items[n], &readings[n]) &&
-	     !map_has(&ids, readings[n].id);
-	     n++)
+	    !map_has(&ids, readings[n].id);
+	    n++)
 		(void)map_put(&ids, readings[n].id, &readings[n]);
 	map_fini(&ids);
 	if (n < list.len)

@@ -154,8 +154,8 @@ struct wire_spec {
 /* Checks that `object` has all required fields, no unknown fields and the right
  * types. Returns ERR_INVAL with a message that starts with `context` (such as
  * "message hello") and names the field, and for an unknown one the nearest known. */
-[[nodiscard]] enum err wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
-    const char *context, struct diag *diag);
+[[nodiscard]] enum err wire_check(struct value object, const struct wire_spec specs[],
+    size_t n_specs, const char *context, struct diag *diag);
 /* Checks like wire_check(), but allows unknown fields. `context` may be NULL. */
 [[nodiscard]] enum err wire_check_types(struct value object, const struct wire_spec specs[],
     size_t n_specs, const char *context, struct diag *diag);
@@ -387,5 +387,5 @@ void wire_backup_begin(const struct wire_backup *header, struct buf *out);
 /* Verifies and parses a complete backup file. The results borrow from `file`
  * and `arena`. Returns ERR_INVAL if the file is corrupt or not a backup, and
  * ERR_VERSION if its format is too new. */
-[[nodiscard]] enum err wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
-    struct str *ret_rows, struct diag *diag);
+[[nodiscard]] enum err wire_backup_open(struct arena *arena, struct str file,
+    struct wire_backup *ret, struct str *ret_rows, struct diag *diag);

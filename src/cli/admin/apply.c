@@ -254,7 +254,7 @@ check_admission(struct apply_ctx *a)
 	enum exit_code code = client_open(&a->options->client, a->call->arena, &a->client);
 
 	for (size_t i = 0; code == EXIT_OK && response.code != ERR_DENIED && i < a->changes.list.n;
-	     i++) {
+	    i++) {
 		const struct object_change *change = &a->changes.list.items[i];
 
 		if (!value_defined(change->after))

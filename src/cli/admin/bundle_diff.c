@@ -129,8 +129,8 @@ run_bundle_diff(const struct call *call)
 			{ "to", wire_u64(call->arena, to) },
 			{ "diff", value_string(buf_str(&out)) }, { "last_day", replayed }));
 	else if (out.len == 0)
-		(void)client_error(EXIT_OK,
-		    "versions %" PRIu64 " and %" PRIu64 " are identical", from, to);
+		(void)client_error(EXIT_OK, "versions %" PRIu64 " and %" PRIu64 " are identical",
+		    from, to);
 	else
 		command_print(&out);
 	if (!options->client.json && backtest_text.len != 0) {

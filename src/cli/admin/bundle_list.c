@@ -288,8 +288,7 @@ fetch_usage(const struct call *call, struct listing *listing)
 		code = client_call(&options->client, call->arena, "dashboard rules",
 		    resource_args(call, NO_FIELDS), STR(""), &result);
 	if (code != EXIT_OK)
-		(void)client_error(EXIT_OK,
-		    "warning: listing only the versions, and no rules");
+		(void)client_error(EXIT_OK, "warning: listing only the versions, and no rules");
 	usage_read(code == EXIT_OK ? result : VALUE_UNDEF, &usage);
 	listing->layers = array_or_empty(usage.layers);
 	listing->rules = array_or_empty(usage.rules);

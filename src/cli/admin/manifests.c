@@ -248,8 +248,7 @@ visit_file(void *objects, const char *name, struct str text)
 		manifests_add_file(objects, name, text);
 		return;
 	}
-	(void)err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes", name,
-	    OBJECTS_FILE_MAX);
+	(void)err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes", name, OBJECTS_FILE_MAX);
 	manifests_add_error(objects, &diag);
 }
 

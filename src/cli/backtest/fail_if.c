@@ -59,7 +59,7 @@ find_figure(const struct figures *figures, const char *at)
 	const char *found = NULL;
 
 	for (struct str token = next_token(&at); found == NULL && !ends_comparison(token);
-	     token = next_token(&at))
+	    token = next_token(&at))
 		found = lookup_figure(figures, token);
 	return found;
 }
@@ -87,7 +87,7 @@ write_comparison(const struct figures *figures, const char **at, struct buf *out
 	bool compares = false;
 
 	for (struct str token = next_token(&next); !ends_comparison(token);
-	     token = next_token(&next)) {
+	    token = next_token(&next)) {
 		*at = next;
 		compares |= strchr("<>=", token.p[0]) != NULL;
 		if (lookup_figure(figures, token) != NULL)

@@ -114,7 +114,7 @@ static void
 follow_circuit(struct sim_run *f, int64_t at_s)
 {
 	for (; f->next < f->log.decisions.n && f->log.decisions.items[f->next].at_s <= at_s;
-	     f->next++) {
+	    f->next++) {
 		const struct sim_decision *d = &f->log.decisions.items[f->next];
 
 		if (strcmp(d->object, "circuit") == 0)

@@ -139,8 +139,9 @@ void client_set_arena(struct client *client, struct arena *arena);
 
 /* Connects, sends one request, stores its response in `*ret` and disconnects. A rejection is a
  * response too, and is not printed. */
-[[nodiscard]] enum exit_code client_exchange(const struct client_options *options, struct arena *arena,
-    const char *cmd, struct value args, struct str body, struct client_response *ret);
+[[nodiscard]] enum exit_code client_exchange(const struct client_options *options,
+    struct arena *arena, const char *cmd, struct value args, struct str body,
+    struct client_response *ret);
 
 /* Connects, sends one request, stores its result in `*ret_result` and disconnects. */
 [[nodiscard]] enum exit_code client_call(const struct client_options *options, struct arena *arena,

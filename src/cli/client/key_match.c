@@ -64,7 +64,7 @@ find_matches(const struct client_options *options, struct arena *arena, const ch
 
 	for (int fuzzy = 0; fuzzy < 2 && n == 0; fuzzy++)
 		for (uint32_t i = 0; code == EXIT_OK && i < rows.all.len && n < SUGGESTIONS_MAX;
-		     i++) {
+		    i++) {
 			struct row_object_ref row;
 
 			row_object_ref_read(rows.all.items[i], &row);

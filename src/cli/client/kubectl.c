@@ -95,7 +95,7 @@ find_pods(const struct search *s, struct kubectl_pods *ret, struct diag *diag)
 		return e;
 	for (; sscanf(text, "%63s %63s %253s %15s %31s%n", pod.namespace, pod.release, pod.name,
 		   pod.ready, pod.deleted, &used) == 5;
-	     text += used) {
+	    text += used) {
 		avec_push(s->arena, &pods, pod);
 		if (strcmp(pod.namespace, pods.items[0].namespace) != 0)
 			return err_set(diag, ERR_INVAL,

@@ -24,8 +24,8 @@ struct scope scope_from_options(const char *region, const char *space);
     const char *space);
 
 /* Does the same for a command that requires --region. */
-[[nodiscard]] enum exit_code scope_options_require(const struct command *command, const char *region,
-    const char *space);
+[[nodiscard]] enum exit_code scope_options_require(const struct command *command,
+    const char *region, const char *space);
 
 /* Returns the arguments `region` and `namespace` of a request, in `arena`. */
 struct value scope_args(struct arena *arena, struct scope scope);

@@ -120,8 +120,7 @@ visit_path(struct arena *arena, const char *path, const struct manifest_visitor 
 		(void)fts_close(fts);
 	if (n > 0)
 		return;
-	(void)err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or .json files found",
-	    path);
+	(void)err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or .json files found", path);
 	visitor->error(visitor->ctx, &diag);
 }
 

@@ -48,7 +48,7 @@ number_parse(const char **p, enum cron_field field, unsigned *ret)
 	unsigned n = 0, digits = 0;
 
 	for (unsigned i = ranges[field].first;
-	     ranges[field].names != NULL && i <= ranges[field].last; i++)
+	    ranges[field].names != NULL && i <= ranges[field].last; i++)
 		if (strncasecmp(*p, ranges[field].names[i - ranges[field].first], 3) == 0) {
 			*p += 3;
 			*ret = i;

@@ -105,9 +105,9 @@ unique_name(struct translation *t, const char *wanted)
 	const char *slug = translation_slug(t->arena, wanted), *name = slug;
 
 	for (unsigned i = 2;
-	     entry_find(t, str_from_c(name)) != NULL || metric_name_is_builtin(str_from_c(name)) ||
-	     source_matches("cpu_usage|memory_usage", name);
-	     i++)
+	    entry_find(t, str_from_c(name)) != NULL || metric_name_is_builtin(str_from_c(name)) ||
+	    source_matches("cpu_usage|memory_usage", name);
+	    i++)
 		name = arena_printf(t->arena, "%s_%u", slug, i);
 	return name;
 }

@@ -183,7 +183,7 @@ row_to_paragraph(const struct renderer *r, cmark_node *header, cmark_node *row,
 	cmark_node *label = cmark_node_first_child(header), *child;
 
 	for (cmark_node *cell = cmark_node_first_child(row); cell != NULL;
-	     cell = cmark_node_next(cell), label = cmark_node_next(label)) {
+	    cell = cmark_node_next(cell), label = cmark_node_next(label)) {
 		if (cmark_node_first_child(cell) == NULL)
 			continue;
 		if (cmark_node_previous(cell) != NULL && labeled)

@@ -126,7 +126,7 @@ add_members(const char *path, const char *note, struct value schema, struct buf 
 
 	keywords_read(schema, &keywords);
 	for (uint32_t i = 0; value_defined(keywords.properties) && i < keywords.properties.len;
-	     i++) {
+	    i++) {
 		struct value key = keywords.properties.pairs[i].key;
 
 		buf_clear(&name);

@@ -109,7 +109,7 @@ count_term(struct str text, struct str term, size_t max)
 	size_t n = 0;
 
 	for (size_t i = find_term(text, term, 0); i < text.len && n < max;
-	     i = find_term(text, term, i + 1))
+	    i = find_term(text, term, i + 1))
 		n++;
 	return n;
 }
@@ -118,7 +118,7 @@ static bool
 are_adjacent(struct str text, struct str first, struct str second)
 {
 	for (size_t i = find_term(text, first, 0); i < text.len;
-	     i = find_term(text, first, i + 1)) {
+	    i = find_term(text, first, i + 1)) {
 		size_t end = i + first.len, next = find_term(text, second, end);
 
 		if (next < text.len && next - end <= PHRASE_GAP_MAX)

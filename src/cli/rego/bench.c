@@ -367,8 +367,7 @@ await_server(struct bench *b, pid_t pid)
 			    "the benchmark server did not start");
 			return ERR_IO;
 		}
-		(void)nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS * NS_PER_MS },
-		    NULL);
+		(void)nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS * NS_PER_MS }, NULL);
 	}
 	return send_request(b, &unused);
 }

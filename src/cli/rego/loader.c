@@ -346,8 +346,7 @@ add_syntax_errors(struct arena *arena, const struct load *load,
 			(next < load->error_positions.n && load->error_positions.items[next] <= i)))
 			avec_push(arena, &all.list, errors->list.items[next++]);
 		if (i < load->sources.n)
-			(void)rego_check_syntax(&load->sources.items[i], 1, capabilities,
-			    &all);
+			(void)rego_check_syntax(&load->sources.items[i], 1, capabilities, &all);
 	}
 	*errors = all;
 }

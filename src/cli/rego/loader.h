@@ -129,8 +129,8 @@ struct policy_paths {
 
 /* Resolves --capabilities as a file, or else as an OPA version. Sets `*ret` to
  * NULL without the flag. Returns ERR_INVAL if it is neither. */
-[[nodiscard]] enum err policy_capabilities(struct arena *arena, const struct policy_options *options,
-    const struct rego_capabilities **ret, struct diag *diag);
+[[nodiscard]] enum err policy_capabilities(struct arena *arena,
+    const struct policy_options *options, const struct rego_capabilities **ret, struct diag *diag);
 
 struct opa_settings;
 
@@ -142,13 +142,13 @@ const struct rego_host *policy_host(const struct rego_capabilities *capabilities
 
 /* Loads the JSON Schemas at `path` into `opts`. Does nothing if `path` is NULL
  * or empty. */
-[[nodiscard]] enum err policy_schemas(struct arena *arena, const char *path, struct rego_options *opts,
-    struct rego_errors *errors);
+[[nodiscard]] enum err policy_schemas(struct arena *arena, const char *path,
+    struct rego_options *opts, struct rego_errors *errors);
 
 /* Checks that the bundle's modules parse and that their packages lie within its
  * roots. Adds the first error, starting with `prefix`, and returns ERR_SYNTAX. */
-[[nodiscard]] enum err policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
-    const struct bundle *bundle, const struct rego_source *sources, size_t n,
+[[nodiscard]] enum err policy_check_bundle(struct arena *arena, const char *prefix,
+    const char *path, const struct bundle *bundle, const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct rego_errors *errors);
 
 /* Appends errors in the format of `opa check` and `opa test`. `bundle` is true

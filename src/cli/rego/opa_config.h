@@ -31,8 +31,8 @@ struct opa_config_options {
  * --set-file overrides both. ${NAME} in the file and in --set expands to an
  * environment variable. A list of services is converted to a map by name.
  * Returns ERR_INVAL or a file error. */
-[[nodiscard]] enum err opa_config_read(struct arena *arena, const struct opa_config_options *options,
-    struct value *ret, struct diag *diag);
+[[nodiscard]] enum err opa_config_read(struct arena *arena,
+    const struct opa_config_options *options, struct value *ret, struct diag *diag);
 
 /* Converts a decision path such as "/p/allow" to the query data["p"]["allow"]. */
 const char *opa_config_query(struct arena *arena, struct str path);

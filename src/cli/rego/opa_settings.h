@@ -47,5 +47,5 @@ struct opa_settings {
 
 /* Reads and validates the configuration into `arena`. Returns a file error, or
  * ERR_INVAL and names the key that is invalid or unsupported. */
-[[nodiscard]] enum err opa_settings_read(struct arena *arena, const struct opa_config_options *options,
-    struct opa_settings *ret, struct diag *diag);
+[[nodiscard]] enum err opa_settings_read(struct arena *arena,
+    const struct opa_config_options *options, struct opa_settings *ret, struct diag *diag);

@@ -121,9 +121,8 @@ claim_unique(struct project *p, const char *prefix, const char *base)
 	const char *name = base;
 
 	for (unsigned n = 2;
-	     map_put(&p->keys, str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) !=
-	     NULL;
-	     n++)
+	    map_put(&p->keys, str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) != NULL;
+	    n++)
 		name = arena_printf(p->arena, "%s-%u", base, n);
 	return name;
 }

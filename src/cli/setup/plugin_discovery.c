@@ -204,7 +204,7 @@ call(struct admin_conn *conn, struct arena *arena, const char *request, struct b
 	enum err e = admin_conn_send(conn, request, strlen(request), diag);
 
 	for (size_t n_read = 0;
-	     e == OK && (e = take_response(conn, arena, input, ret)) == ERR_NOTFOUND;) {
+	    e == OK && (e = take_response(conn, arena, input, ret)) == ERR_NOTFOUND;) {
 		size_t before = input->len;
 
 		if (n_read > PLUGIN_LINE_MAX)

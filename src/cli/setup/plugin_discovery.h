@@ -29,8 +29,8 @@ struct plugin_proposals {
 
 /* Runs each command, whose words are separated by spaces, and blocks until it has listed its
  * resources. Returns an error that names the command if one fails or times out. */
-[[nodiscard]] enum err plugins_discover(struct plugin_proposals *found, const char *const commands[],
-    size_t n, struct diag *diag);
+[[nodiscard]] enum err plugins_discover(struct plugin_proposals *found,
+    const char *const commands[], size_t n, struct diag *diag);
 
 /* Adds the resources in a plugin's response to `discover`. Returns ERR_IO with the plugin's
  * error, or ERR_SYNTAX, ERR_LIMIT or ERR_INVAL for a malformed response. */

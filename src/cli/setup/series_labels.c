@@ -110,7 +110,7 @@ upstream_read(struct arena *arena, const struct exporter *proxy, struct value la
 	upstream.space = label_match(arena, labels, proxy->namespace_label, &text);
 	upstream.before = arena_strdup(arena, buf_cstr(&text));
 	for (const char *const *l = proxy->service_labels; upstream.name == NULL && *l != NULL;
-	     l++) {
+	    l++) {
 		upstream.label = exporter_label(arena, labels, *l);
 		upstream.is_proxy_itself = is_scrape_label(labels, *l);
 		if (l[1] == NULL || !upstream.is_proxy_itself ||

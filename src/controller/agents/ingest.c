@@ -293,7 +293,7 @@ ingest_message(struct agent_server *server, const struct agent_peer *peer, struc
 	size_t n_reports = 0;
 
 	for (size_t n = 0;
-	     n == 0 || (bytes.len != 0 && n < PARTS_MAX && n_reports < WIRE_REPORTS_MAX); n++) {
+	    n == 0 || (bytes.len != 0 && n < PARTS_MAX && n_reports < WIRE_REPORTS_MAX); n++) {
 		enum err e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
 
 		if (e == OK && message.type == WIRE_REPORT) {
@@ -310,8 +310,8 @@ ingest_message(struct agent_server *server, const struct agent_peer *peer, struc
 		if (e != OK) {
 			struct value map = VALUE_UNDEF;
 
-			(void)wire_parse(arena, bytes, WIRE_CHANNEL_REPORT, &map,
-			    &message.body, NULL);
+			(void)wire_parse(arena, bytes, WIRE_CHANNEL_REPORT, &map, &message.body,
+			    NULL);
 			reject_report(server, peer, map, diag.text);
 			break;
 		}

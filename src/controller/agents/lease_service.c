@@ -158,8 +158,7 @@ load_lessee(struct lease_service *leases, struct str region, struct str id, stru
 	struct lessee *lessee;
 
 	if (replica_open_view(leases->replica, &view, NULL) == OK) {
-		(void)state_get(view, STATE_TABLE_AGENT, AGENT_KEY(region, id), arena, &row,
-		    NULL);
+		(void)state_get(view, STATE_TABLE_AGENT, AGENT_KEY(region, id), arena, &row, NULL);
 		state_view_close(view);
 	}
 	row_agent_read(row, &agent);

@@ -492,8 +492,7 @@ lessor_grants(struct lessor *lessor, int64_t now_ns, struct lessor_grant grants[
 		if (lessee == NULL)
 			continue;
 		count_lease(lessee, target);
-		(void)snprintf(target->grantee, sizeof(target->grantee), "%s",
-		    lessee->agent);
+		(void)snprintf(target->grantee, sizeof(target->grantee), "%s", lessee->agent);
 		grants[n++] = (struct lessor_grant){ target, lessee,
 			WIRE_LEASE_GIVE_UP_MS + MIN(lessee->hook_ms, target->hook_ms) };
 	}

@@ -32,8 +32,7 @@ liveness_touch(struct agent_registry *registry, struct str agent, int64_t now_ns
 			liveness_expire(registry, now_ns);
 		liveness = mem_zalloc(sizeof(*liveness));
 		liveness->agent = mem_memdup0(agent.p, agent.len);
-		(void)map_put(&registry->liveness, str_from(liveness->agent, agent.len),
-		    liveness);
+		(void)map_put(&registry->liveness, str_from(liveness->agent, agent.len), liveness);
 	}
 	if (liveness->reported_ns == 0 || liveness->left)
 		liveness->reported_ns = now_ns;

@@ -65,8 +65,7 @@ local_breakers_update(struct agent_registry *registry, const struct wire_report 
 		entry->reported_ns = now_ns;
 		entry->bytes = json.len;
 		registry->json_bytes += json.len;
-		(void)map_put(&registry->breakers, str_from(entry->agent, agent.len),
-		    entry);
+		(void)map_put(&registry->breakers, str_from(entry->agent, agent.len), entry);
 	}
 	buf_fini(&json);
 }

@@ -159,7 +159,7 @@ on_token_reviewed(void *owner)
 	struct map_entry *entry;
 
 	for (size_t i = 0;
-	     !nodes->rt->stopping && (entry = map_next(&nodes->waiting, &i)) != NULL;) {
+	    !nodes->rt->stopping && (entry = map_next(&nodes->waiting, &i)) != NULL;) {
 		struct attempt *attempt = entry->data;
 		struct http_response response;
 

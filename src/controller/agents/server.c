@@ -542,8 +542,7 @@ handle_ack(struct agent_request *call)
 	    msg.revision :
 	    0;
 	liveness->refused = msg.rejected_revision;
-	(void)snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
-	    STR_ARG(msg.reason));
+	(void)snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT, STR_ARG(msg.reason));
 	if (liveness->refused != 0)
 		log_warn("agent rejected a revision: agent=" STR_FMT " revision=%llu error=%s",
 		    STR_ARG(call->agent), (unsigned long long)liveness->refused, liveness->reason);

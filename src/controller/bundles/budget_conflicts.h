@@ -33,8 +33,8 @@ struct budget_edit {
 
 /* Reads, into `arena`, the targets of the namespace or the region `scope` that may be in a budget,
  * except for `key`. */
-[[nodiscard]] enum err budget_peers_read(struct state_view *view, struct scope scope, struct str key,
-    struct arena *arena, struct budget_peers *ret, struct diag *diag);
+[[nodiscard]] enum err budget_peers_read(struct state_view *view, struct scope scope,
+    struct str key, struct arena *arena, struct budget_peers *ret, struct diag *diag);
 
 /* Returns `claim` as it is under an override to `replicas`, in `arena`. */
 struct budget_claim budget_claim_overridden(struct arena *arena, const struct budget_claim *claim,

@@ -176,8 +176,8 @@ read_peaks(const struct submission *submission)
 	struct state_view *view;
 
 	if (replica_open_view(submission->service->replica, &view, NULL) == OK) {
-		(void)state_get_in_scope(view, STATE_TABLE_DATA_HISTORY, SCOPE_OF(*d),
-		    d->path, submission->arena, &row, NULL);
+		(void)state_get_in_scope(view, STATE_TABLE_DATA_HISTORY, SCOPE_OF(*d), d->path,
+		    submission->arena, &row, NULL);
 		state_view_close(view);
 	}
 	data_history_read(row, &history);

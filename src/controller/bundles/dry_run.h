@@ -90,7 +90,7 @@ void dry_run_refuse(struct request *request, const struct dry_run_result *result
 bool dry_run_take_approval(struct arena *arena, struct value *args);
 
 /* The name of a field of a `kind` (target or circuit) of spec, which the compiler checks. */
-#define SPEC_FIELD(kind, name) _Generic(((struct row_##kind##_spec *)NULL)->name, default : #name)
+#define SPEC_FIELD(kind, name) _Generic(((struct row_##kind##_spec *)NULL)->name, default: #name)
 
 /* Returns `spec` with the field `name` as `other` has or lacks it, in `arena`. */
 struct value spec_with_field_of(struct arena *arena, struct value spec, const char *name,

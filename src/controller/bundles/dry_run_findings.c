@@ -493,7 +493,7 @@ compare_budgets(struct comparison *run)
 	struct finding *all = run->findings;
 
 	for (size_t first = 0, end = 1; run->options->spec == NULL && end <= run->evaluated;
-	     end++) {
+	    end++) {
 		if (end < run->evaluated &&
 		    all[end].object->versions == all[first].object->versions)
 			continue;

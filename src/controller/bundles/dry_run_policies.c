@@ -49,7 +49,7 @@ rollout_bundles_read(struct state_view *view, struct scope scope, struct arena *
 		e = add_rollout(view, rows.items[i], arena, rollouts, diag);
 	/* The list has the scope's own row, unless that is a namespace. */
 	for (int level = own == LEVEL_NAMESPACE ? LEVEL_NAMESPACE : (int)own + 1;
-	     e == OK && level < SCOPE_LEVELS; level++) {
+	    e == OK && level < SCOPE_LEVELS; level++) {
 		e = state_get_in_scope(view, STATE_TABLE_ACTIVE,
 		    scope_outer(scope, (enum scope_level)level), STR(""), arena, &row, diag);
 		if (e == OK)

@@ -50,5 +50,5 @@ struct document {
 /* Validates a document against the bundle of its own scope, and
  * commits it as active or held, unless it is unchanged. Call on the leader. Copies
  * `document`. If the result is OK, `done` is called once; the only error is ERR_BUSY. */
-[[nodiscard]] enum err document_submit(struct bundle_service *service, const struct document *document,
-    document_done_fn *done, void *data);
+[[nodiscard]] enum err document_submit(struct bundle_service *service,
+    const struct document *document, document_done_fn *done, void *data);

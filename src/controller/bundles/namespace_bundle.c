@@ -229,7 +229,7 @@ namespace_bundle_missing_document(const struct rego_policy *rego, struct value e
 		struct rego_rule_info rule = rego_policy_rule(rego, i);
 
 		for (const struct ast_rule *branch = rego_policy_rule_ast(rego, i); branch != NULL;
-		     branch = branch->else_rule)
+		    branch = branch->else_rule)
 			ast_walk_rule(&visitor, (struct ast_rule *)(uintptr_t)branch);
 		if (search.path != NULL)
 			return arena_printf(arena,

@@ -25,7 +25,8 @@ enum {
 
 /* Checks what is known before compiling. Returns ERR_LIMIT for too much Rego, and ERR_REFUSED for
  * entry points in the manifest. */
-[[nodiscard]] enum err namespace_bundle_check_sources(const struct bundle *bundle, struct diag *diag);
+[[nodiscard]] enum err namespace_bundle_check_sources(const struct bundle *bundle,
+    struct diag *diag);
 
 /* Checks `rego`, the bundle's policies without its tests. Returns ERR_LIMIT for too many
  * definitions, and ERR_REFUSED for an entry point or a package that no rule uses. */

@@ -670,7 +670,7 @@ static const struct source_kind kinds[] = {
 	    STATE_DATA_MAX, STATE_NAMESPACE_DATA_MAX, PULL_TIMEOUT_MS, 0, submit_document },
 	{ "bundle", STATE_TABLE_PULL, STATE_RECORD_BUNDLE_ERROR, METRIC_BUNDLE_PULLS,
 	    METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX, STATE_NAMESPACE_BUNDLE_MAX,
-	    PULL_BUNDLE_TIMEOUT_MS, BACKOFF_MAX_S *NS_PER_S, submit_bundle },
+	    PULL_BUNDLE_TIMEOUT_MS, BACKOFF_MAX_S * NS_PER_S, submit_bundle },
 };
 
 /* Synchronizes the sources with the state. */

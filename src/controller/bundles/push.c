@@ -260,8 +260,8 @@ find_repeated_delivery(const struct push *push)
 
 	if (!is_from_source(push) || replica_open_view(request->replica, &view, NULL) != OK)
 		return STR("");
-	(void)state_get_in_scope(view, STATE_TABLE_PULL, push->scope, STR(""),
-	    request->arena, &row, NULL);
+	(void)state_get_in_scope(view, STATE_TABLE_PULL, push->scope, STR(""), request->arena, &row,
+	    NULL);
 	row_document_read(row, &last);
 	repeats = last.sha256.len != 0 && str_eq(last.from, push->args.from) &&
 	    state_bundle_read(view, last.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, NULL) == OK;
@@ -637,8 +637,8 @@ bundle_note_source(struct request *request)
 
 	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	(void)state_get_in_scope(view, STATE_TABLE_PULL, scope, STR(""), request->arena,
-	    &row, NULL);
+	(void)state_get_in_scope(view, STATE_TABLE_PULL, scope, STR(""), request->arena, &row,
+	    NULL);
 	row_document_read(row, &pull);
 	if (pull.source.known) {
 		request->note = arena_printf(request->arena,

@@ -187,8 +187,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 		    .service = service, .scope = SCOPE_OF(request->routing), .request = request } };
 	if (kind == STATE_DELETE_BUNDLE) {
 		r->approved = dry_run_take_approval(request->arena, &r->args);
-		(void)prometheus_latest(service->prometheus, request->arena,
-		    &r->options.queried);
+		(void)prometheus_latest(service->prometheus, request->arena, &r->options.queried);
 	}
 	r->e = request_require(r->scope.region, "region", &r->diag);
 	if (r->e == OK)

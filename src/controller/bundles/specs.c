@@ -416,8 +416,7 @@ start_dry_run(struct bundle_service *service, struct edit *edit, net_fn *job)
 		.scope = scope_parse(request->routing.key),
 		.spec = &edit->change,
 		.request = request };
-	(void)prometheus_latest(service->prometheus, request->arena,
-	    &edit->options.queried);
+	(void)prometheus_latest(service->prometheus, request->arena, &edit->options.queried);
 	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), job, finish_edit,
 		edit) != OK)
 		request_fail(request, ERR_BUSY,

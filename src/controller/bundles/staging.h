@@ -32,8 +32,8 @@ struct staging_plan {
     const struct staging_request *request, struct staging_plan *plan, struct diag *diag);
 
 /* Gets the setting of a region or of "*": its rules, false if staging is off, or undefined. */
-[[nodiscard]] enum err staging_setting(struct state_view *view, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag);
+[[nodiscard]] enum err staging_setting(struct state_view *view, struct str region,
+    struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Returns true if the scope contains a target or a circuit on which to compare versions. */
 bool staging_has_objects(struct state_view *view, struct scope scope, struct arena *arena);

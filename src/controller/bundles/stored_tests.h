@@ -19,8 +19,8 @@ struct stored_test {
 
 /* Validates the bundle, and records the result in `validation`. Returns an error only if the state
  * cannot be read. Blocks; call on a worker without an open view. */
-[[nodiscard]] enum err stored_test_run(const struct replica *replica, const struct stored_test *test,
-    struct validation *validation, struct diag *diag);
+[[nodiscard]] enum err stored_test_run(const struct replica *replica,
+    const struct stored_test *test, struct validation *validation, struct diag *diag);
 
 /* The monitor. Call its functions on the event loop thread. */
 

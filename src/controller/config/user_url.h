@@ -16,8 +16,8 @@ struct user_url {
 };
 
 /* Validates pull-servers and notify-servers with http_service_check() and the further `flags`. */
-[[nodiscard]] enum err user_url_check_servers(const struct controller_config *config, unsigned flags,
-    struct diag *diag);
+[[nodiscard]] enum err user_url_check_servers(const struct controller_config *config,
+    unsigned flags, struct diag *diag);
 
 /* Returns ERR_DENIED for a URL that is known to be forbidden without connecting to it. */
 [[nodiscard]] enum err user_url_admit(const struct controller_config *config,

@@ -171,7 +171,7 @@ find_callers(struct drawing *d)
 	const struct status_object *object;
 
 	for (size_t i = 0;
-	     (object = status_cache_next(d->ctx->dashboard->status_cache, &i)) != NULL;)
+	    (object = status_cache_next(d->ctx->dashboard->status_cache, &i)) != NULL;)
 		if (object->graph.n_edges != 0 && object->group->visible &&
 		    str_eq(object->group->region, region_key_region(d->group)))
 			avec_push(d->ctx->arena, &d->callers, object);

@@ -172,8 +172,8 @@ index_layers(struct usage_job *job)
 			avec_push(job->request->arena, &layer->rules, usage);
 		}
 		for (size_t k = 0; k < layer->rules.n; k++)
-			(void)map_put(&layer->rules_by_id,
-			    id_key(&layer->rules.items[k].id), &layer->rules.items[k]);
+			(void)map_put(&layer->rules_by_id, id_key(&layer->rules.items[k].id),
+			    &layer->rules.items[k]);
 		n_rules += set->rules.n;
 		n_compiled += layer->policy != NULL;
 	}

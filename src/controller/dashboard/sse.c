@@ -51,7 +51,7 @@ static bool
 has_new(const struct audience *audience)
 {
 	for (const struct subscriber *subscriber = audience->dashboard->sse->subscribers;
-	     subscriber != NULL; subscriber = subscriber->next)
+	    subscriber != NULL; subscriber = subscriber->next)
 		if (subscriber->audience == audience && !subscriber->initialized)
 			return true;
 	return false;

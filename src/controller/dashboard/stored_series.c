@@ -233,8 +233,8 @@ add_blocks(struct stored_job *job, struct str records, int64_t to_s)
 	    metric_block_peek(records, &size, &span, NULL) == OK && size <= records.len) {
 		if (span.start_s < to_s &&
 		    span.known_s * 100 >= span.width_s * WINDOW_COMPLETE_PERCENT)
-			(void)metric_block_visit(str_from(records.p, size), on_block_series,
-			    job, NULL);
+			(void)metric_block_visit(str_from(records.p, size), on_block_series, job,
+			    NULL);
 		records = str_from(records.p + size, records.len - size);
 	}
 	return span.start_s < to_s + BLOCK_DISORDER_S;
@@ -246,7 +246,7 @@ read_blocks(struct stored_job *job)
 	struct buf records = { 0 };
 
 	for (int64_t to_s = job->metrics_to_s; to_s > job->metrics_from_s && has_time(job);
-	     to_s -= BLOCK_CHUNK_S) {
+	    to_s -= BLOCK_CHUNK_S) {
 		uint64_t position = 0;
 
 		do {

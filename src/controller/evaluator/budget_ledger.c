@@ -128,8 +128,8 @@ find_affected(const struct ledger_job *job, struct map *keys)
 		const struct budget_member *member = job->claims[i].member;
 
 		for (size_t k = 0;
-		     member != NULL && changes_size(member) && k < member->claim.n_memberships;
-		     k++) {
+		    member != NULL && changes_size(member) && k < member->claim.n_memberships;
+		    k++) {
 			struct budget *budget = member->shares[k].budget;
 
 			if (map_put(&budgets, budget->name, budget) != NULL)

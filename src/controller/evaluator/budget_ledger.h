@@ -36,8 +36,8 @@ struct row_allowance budget_ledger_visit(struct budget_ledger *ledger, struct st
 
 /* Divides the budgets, and sets the members in the job's claims. A tick's claims replace those in
  * the ledger. Returns the errors of reading the state. */
-[[nodiscard]] enum err budget_ledger_divide(struct budget_ledger *ledger, const struct ledger_job *job,
-    struct diag *diag);
+[[nodiscard]] enum err budget_ledger_divide(struct budget_ledger *ledger,
+    const struct ledger_job *job, struct diag *diag);
 
 /* Frees the entries, and leaves the ledger empty. */
 void budget_ledger_reset(struct budget_ledger *ledger);

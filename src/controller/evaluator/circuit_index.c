@@ -36,7 +36,7 @@ circuit_index_end(struct circuit_index *index)
 	struct map_entry *slot;
 
 	for (size_t i = 0;
-	     index->by_key.n != index->sorted.n && (slot = map_next(&index->by_key, &i)) != NULL;)
+	    index->by_key.n != index->sorted.n && (slot = map_next(&index->by_key, &i)) != NULL;)
 		if (((struct circuit_entry *)slot->data)->scan != index->n_scans)
 			mem_free(map_delete(&index->by_key, slot->key));
 }

@@ -101,8 +101,8 @@ read_intervals(struct tick_job *job, struct str key)
 	int64_t end_s = job->tick_ns / NS_PER_S / CHART_FINE_S * CHART_FINE_S;
 
 	for (size_t i = 0; i < STATUS_INTERVALS && end_s > 0; i++, end_s -= CHART_FINE_S)
-		(void)window_store_sums(windows_store(job->evaluator->windows), key,
-		    CHART_FINE_S, end_s, &sums[i]);
+		(void)window_store_sums(windows_store(job->evaluator->windows), key, CHART_FINE_S,
+		    end_s, &sums[i]);
 	return sums;
 }
 

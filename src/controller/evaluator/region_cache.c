@@ -136,8 +136,7 @@ region_cache_get(const struct tick_job *job, struct state_view *view, struct str
 		region->name = mem_memdup0(name.p, name.len);
 		region->cache = evaluator->policies;
 		region->history = replica_history(evaluator->replica);
-		(void)map_put(&evaluator->regions, str_from(region->name, name.len),
-		    region);
+		(void)map_put(&evaluator->regions, str_from(region->name, name.len), region);
 	}
 	if (region->snapshot != evaluator->n_snapshots)
 		region_refresh(region, view);
@@ -157,8 +156,7 @@ region_namespace(const struct tick_job *job, struct region *region, struct str k
 	if (namespace == NULL) {
 		namespace = mem_zalloc(sizeof(*namespace) + scope.len + 1);
 		memcpy(namespace->scope, scope.p, scope.len);
-		(void)map_put(&region->namespaces, str_from_c(namespace->scope),
-		    namespace);
+		(void)map_put(&region->namespaces, str_from_c(namespace->scope), namespace);
 		for (size_t k = 0; k < TICK_KINDS; k++) {
 			int64_t share_ns = (int64_t)
 			    fair_share((uint64_t)job->evaluator->scheduler.period_ns[k], 0,

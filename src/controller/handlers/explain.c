@@ -426,7 +426,7 @@ limited_since(const struct explain *explain, const char *guard, struct arena *ar
 
 		row_decision_read(explain->recent.items[i], &decision);
 		for (uint32_t k = 0; decision.trace.tag == VALUE_ARRAY && k < decision.trace.len;
-		     k++)
+		    k++)
 			limited |= decision.trace.items[k].tag == VALUE_STRING &&
 			    str_starts_with(value_str(decision.trace.items[k]), prefix);
 		if (!limited)

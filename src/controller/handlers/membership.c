@@ -111,9 +111,9 @@ is_member(const struct handlers *handlers, const struct cluster_peer *peer)
 
 	cluster_status(replica_cluster(handlers->replica), &status);
 	for (i = 0; i < status.n_members &&
-	     (status.members[i].id != peer->id ||
-		 strcmp(status.members[i].address, peer->address) != 0);
-	     i++)
+	    (status.members[i].id != peer->id ||
+		strcmp(status.members[i].address, peer->address) != 0);
+	    i++)
 		;
 	return i < status.n_members;
 }

@@ -93,8 +93,7 @@ list_objects(const struct status_read *s, struct str *ret_next)
 	    OBJECT_PAGE_BYTES);
 	if (page.len < n_rows) { /* The next page begins with the first row that does not fit. */
 		query.limit = positions[page.len];
-		(void)status_cache_list_page(cache, &query, request->arena, &objects,
-		    ret_next);
+		(void)status_cache_list_page(cache, &query, request->arena, &objects, ret_next);
 	}
 	return page;
 }

@@ -24,8 +24,7 @@ get_agent_row(struct object_check *s, struct str key)
 	agent = arena_alloc(s->arena, sizeof(*agent));
 	(void)state_get(s->scan->view, STATE_TABLE_AGENT, key, s->arena, &row, NULL);
 	row_agent_read(row, agent);
-	(void)map_put(&s->agent_rows, str_from_c(arena_strndup(s->arena, key.p, key.len)),
-	    agent);
+	(void)map_put(&s->agent_rows, str_from_c(arena_strndup(s->arena, key.p, key.len)), agent);
 	return agent;
 }
 

@@ -268,8 +268,7 @@ note_unhealthy(struct health *health, struct str scope, int64_t now_s)
 	at_s = map_get(&health->unhealthy_at, scope);
 	if (at_s == NULL) {
 		at_s = arena_alloc(health->scopes, sizeof(*at_s));
-		(void)map_put(&health->unhealthy_at, str_copy(health->scopes, scope),
-		    at_s);
+		(void)map_put(&health->unhealthy_at, str_copy(health->scopes, scope), at_s);
 	}
 	*at_s = now_s;
 }

@@ -597,8 +597,8 @@ add_open_circuit(const struct object_check *s)
 	struct str cause;
 	bool committed, is_blocked, is_load_ruled_out;
 
-	(void)state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
-	    s->arena, &row, NULL);
+	(void)state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key), s->arena,
+	    &row, NULL);
 	row_circuit_read(row, &circuit);
 	if (circuit.mode != ROW_AUTO || circuit.stop.known)
 		return; /* It was forced after the latest tick. */

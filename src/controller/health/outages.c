@@ -160,8 +160,7 @@ update_wait(struct grouping *g, const struct status_object *caller)
 	wait.caller = str_copy(arena, str_from_c(caller->key));
 	wait.callee = str_copy(arena, wait.callee);
 	wait.hides_problem = false;
-	(void)map_put(&g->next.waits, wait.caller,
-	    arena_memdup(arena, &wait, sizeof(wait)));
+	(void)map_put(&g->next.waits, wait.caller, arena_memdup(arena, &wait, sizeof(wait)));
 }
 
 /* Returns the last wait of the chain that begins with `wait`, without leaving its namespace. */

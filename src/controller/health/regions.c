@@ -225,7 +225,7 @@ check_bundle_tests(struct health_scan *scan)
 	struct test_failure failure;
 
 	for (size_t at = 0;
-	     test_monitor_next_failure(scan->sources->test_monitor, &at, &failure);) {
+	    test_monitor_next_failure(scan->sources->test_monitor, &at, &failure);) {
 		const char *name = scope_text(arena, failure.scope);
 
 		problem_add(scan,

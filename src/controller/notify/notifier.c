@@ -308,8 +308,8 @@ load_delivery(struct receiver *receiver, struct value stored)
 	receiver->delivered_ns = delivery.time;
 	receiver->n_failures = delivery.failing ? FAILURES_TOLERATED + 1 : 0;
 	receiver->outbox.overflow = delivery.overflow;
-	(void)snprintf(receiver->error, sizeof(receiver->error), STR_FMT,
-	    (int)delivery.error.len, delivery.error.len == 0 ? "" : delivery.error.p);
+	(void)snprintf(receiver->error, sizeof(receiver->error), STR_FMT, (int)delivery.error.len,
+	    delivery.error.len == 0 ? "" : delivery.error.p);
 	utf8_sanitize(receiver->error);
 }
 

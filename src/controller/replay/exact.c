@@ -123,8 +123,7 @@ add_decision(struct page *page, const struct history_record *record)
 	struct row_history_entry row;
 	struct row_decision decision;
 
-	(void)value_from_msgpack(scratch, record->body, &msgpack_limits_default, &body,
-	    NULL);
+	(void)value_from_msgpack(scratch, record->body, &msgpack_limits_default, &body, NULL);
 	row_history_entry_read(body, &row);
 	row_decision_read(row.decision, &decision);
 	entry.identity = OBJECT(arena, { "key", value_string(str_copy(arena, record->key)) },

@@ -217,8 +217,8 @@ audit_export_start(const struct runtime *rt, struct replica *replica, struct aud
 	exporter->pool = rt->background_pool;
 	exporter->sink = sink;
 	/* With its own cursor, a sink that is added later gets all stored records. */
-	(void)snprintf(exporter->path, sizeof(exporter->path), "%s/audit.%s",
-	    config.directory, sink == NULL ? "logged" : "exported");
+	(void)snprintf(exporter->path, sizeof(exporter->path), "%s/audit.%s", config.directory,
+	    sink == NULL ? "logged" : "exported");
 	if (file_read_regular(exporter->path, NUMBER_BYTES, &text, NULL) == OK &&
 	    str_to_u64(buf_str(&text), &exporter->stored))
 		exporter->next = exporter->flushed = exporter->stored;

@@ -12,8 +12,8 @@
 typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
 
 /* Calls `fn` for every row of a table in key order, using bounded memory. */
-[[nodiscard]] enum err table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
-    void *data, struct diag *diag);
+[[nodiscard]] enum err table_scan(struct state_view *view, enum state_table table,
+    table_scan_fn *fn, void *data, struct diag *diag);
 
 /* Scans like table_scan(), but only the rows that `query` selects. Reads no further page once `fn`
  * has set `*stop`, which may be NULL. */

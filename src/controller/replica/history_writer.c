@@ -79,7 +79,7 @@ static void
 collect_digests(struct value layers, struct buf *bundles, struct buf *lists)
 {
 	for (uint32_t i = 0;
-	     layers.tag == VALUE_ARRAY && i < MIN(layers.len, (uint32_t)SCOPE_LEVELS); i++) {
+	    layers.tag == VALUE_ARRAY && i < MIN(layers.len, (uint32_t)SCOPE_LEVELS); i++) {
 		struct row_layer layer;
 
 		row_layer_read(layers.items[i], &layer);
@@ -591,8 +591,7 @@ store_referenced(struct history_writer *writer, struct diag *diag)
 	enum err e = OK;
 
 	for (int i = 0;
-	     e == OK && i < BLOBS_PER_RUN && history_find_missing_blob(writer->history, digest);
-	     i++)
+	    e == OK && i < BLOBS_PER_RUN && history_find_missing_blob(writer->history, digest); i++)
 		e = store_blob(writer, str_from_c(digest), diag);
 	return e;
 }

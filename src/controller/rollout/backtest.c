@@ -131,8 +131,7 @@ load_history(const struct backtest_job *job, struct backtest *candidate)
 		    !backtest_lacks_decision(candidate, record.key))
 			continue;
 		arena = arena_new();
-		(void)value_from_msgpack(arena, record.body, &msgpack_limits_default, &body,
-		    NULL);
+		(void)value_from_msgpack(arena, record.body, &msgpack_limits_default, &body, NULL);
 		row_history_entry_read(body, &entry);
 		(void)backtest_add_history(candidate,
 		    decision ? entry.decision : ROW_WRITE(arena, history_entry, .checkpoint = body),
@@ -454,8 +453,8 @@ collect_result(void *data)
 	lane->runs = false;
 	lane->tries = end == SANDBOX_DEADLOCKED ? lane->tries + 1 : SANDBOX_ATTEMPTS;
 	if (end == SANDBOX_DONE)
-		(void)value_from_json(job->arena, buf_str(&output), &json_limits_default,
-		    &value, NULL);
+		(void)value_from_json(job->arena, buf_str(&output), &json_limits_default, &value,
+		    NULL);
 	row_rollout_read(value, &job->result);
 	if (!job->result.known)
 		set_result(job, ROW_VERDICT_FAILED,

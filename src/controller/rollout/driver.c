@@ -20,8 +20,7 @@ rollout_other_bundle(struct state_view *view, const struct row_active *active, s
 	if (!state_rollout_is_watching(row))
 		return bundle;
 	if (row->baseline != 0)
-		(void)state_get_version(view, bundle.scope, row->baseline, arena, &baseline,
-		    NULL);
+		(void)state_get_version(view, bundle.scope, row->baseline, arena, &baseline, NULL);
 	bundle.version = row->baseline;
 	bundle.sha256 = baseline.sha256;
 	return bundle;

@@ -112,7 +112,7 @@ static bool
 is_paused(const struct live_rollout *rollout)
 {
 	for (int level = (int)scope_level(live_rollout_scope(rollout)) + 1; level < SCOPE_LEVELS;
-	     level++) {
+	    level++) {
 		const struct live_rollout *outer = rollout_at(rollout->set,
 		    str_from_c(rollout->scope), level);
 

@@ -25,4 +25,5 @@ typedef enum err request_follow_fn(struct request *request, struct state_view *v
 void request_follow(struct request *request, request_follow_fn *fn, uint64_t since);
 
 /* Validates the addresses as admin_server_open() does, without binding them. */
-[[nodiscard]] enum err admin_server_check(const struct controller_config *config, struct diag *diag);
+[[nodiscard]] enum err admin_server_check(const struct controller_config *config,
+    struct diag *diag);

@@ -630,8 +630,7 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len, struct clust
 	wire_forward_read(message.fields, &msg);
 	(void)snprintf(caller.name, sizeof(caller.name), STR_FMT, STR_ARG(msg.principal));
 	if (msg.groups.len != 0)
-		(void)snprintf(caller.groups, sizeof(caller.groups), STR_FMT,
-		    STR_ARG(msg.groups));
+		(void)snprintf(caller.groups, sizeof(caller.groups), STR_FMT, STR_ARG(msg.groups));
 	caller.owner = str_eq_c(msg.role, "admin");
 	request_set_principal(request, &caller);
 	request->principal = msg.principal; /* an agent's name can be longer */

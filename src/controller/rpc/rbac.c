@@ -124,7 +124,7 @@ rbac_load(const struct replica *replica, const struct rpc_principal *principal, 
 	if (e == OK)
 		e = state_access_add(view, str_from_c(principal->name), arena, access, &diag);
 	for (const char *group = principal->groups, *end;
-	     e == OK && (end = strchr(group, '\n')) != NULL; group = end + 1)
+	    e == OK && (end = strchr(group, '\n')) != NULL; group = end + 1)
 		e = state_access_add(view,
 		    str_from_c(arena_printf(arena, STATE_GROUP_PREFIX "%.*s", (int)(end - group),
 			group)),

@@ -17,8 +17,8 @@ struct rpc_principal {
 /* Identifies the peer of an admin connection by its certificate or socket
  * credentials. Returns ERR_DENIED if it is neither an operator nor a local
  * user. */
-[[nodiscard]] enum err principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
-    struct rpc_principal *ret, struct diag *diag);
+[[nodiscard]] enum err principal_from_stream(const struct runtime *rt,
+    const struct net_stream *stream, struct rpc_principal *ret, struct diag *diag);
 
 /* Identifies the user of a verified OIDC token. */
 void principal_from_user(const struct http_user *user, struct rpc_principal *ret);

@@ -14,8 +14,8 @@ struct credentials {
 /* Opens the configured PKI directory. The caller closes the result, which is
  * NULL if no directory is configured. Returns ERR_INVAL if the certificate is
  * not this member's. */
-[[nodiscard]] enum err credentials_load(const struct controller_config *config, struct pki **ret_pki,
-    struct diag *diag);
+[[nodiscard]] enum err credentials_load(const struct controller_config *config,
+    struct pki **ret_pki, struct diag *diag);
 
 /* Sets rt->pki and rt->proxy, and watches the certificate files. Calls
  * `on_reload` on the event loop thread whenever a certificate was loaded. */

@@ -193,8 +193,7 @@ read_name(const char *claim, struct value claims, struct http_user *user, struct
 		return err_set(diag, ERR_DENIED,
 		    "the provider has not verified the token's email address: send email_verified, "
 		    "or choose another oidc-username-claim");
-	(void)snprintf(user->name, sizeof(user->name), STATE_OIDC_PREFIX STR_FMT,
-	    STR_ARG(name));
+	(void)snprintf(user->name, sizeof(user->name), STATE_OIDC_PREFIX STR_FMT, STR_ARG(name));
 	return OK;
 }
 

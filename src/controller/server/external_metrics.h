@@ -19,7 +19,8 @@ const char *desired_path(struct arena *arena, const char *key);
 /* Parses a label selector such as "region=eu,kind=job,target=checkout". Keeps
  * the namespace in `*ret`. Returns ERR_INVAL for an unknown label or a missing
  * target. */
-[[nodiscard]] enum err desired_selector(struct str selector, struct state_key *ret, struct diag *diag);
+[[nodiscard]] enum err desired_selector(struct str selector, struct state_key *ret,
+    struct diag *diag);
 /* Reads the desired replicas from a target's row. Returns ERR_REFUSED in
  * observe mode, and ERR_NOLEADER if there is no valid decision. */
 [[nodiscard]] enum err desired_read(struct value row, uint64_t *ret, struct diag *diag);

@@ -328,8 +328,7 @@ refresh_log_policy(struct opa_api *api, struct str region, struct diag *diag)
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	(void)snprintf(api->logged_region, sizeof(api->logged_region), STR_FMT,
-	    STR_ARG(region));
+	(void)snprintf(api->logged_region, sizeof(api->logged_region), STR_FMT, STR_ARG(region));
 	api->logged_ns = clock_mono_ns();
 	return OK;
 }
@@ -481,8 +480,7 @@ opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 	api->rpc = rpc;
 	api->decision_logger = log;
 	api->policies = policy_cache_new();
-	(void)snprintf(api->id, sizeof(api->id), "%llu",
-	    (unsigned long long)rt->config->id);
+	(void)snprintf(api->id, sizeof(api->id), "%llu", (unsigned long long)rt->config->id);
 	MUST(pthread_mutex_init(&api->lock, NULL) == 0);
 	if (log != NULL || rt->config->http_address[0] != '\0')
 		api->server = opa_server_new(rt->loop, API_THREADS,

@@ -617,7 +617,7 @@ all_results(const struct round *round, struct arena *arena)
 		struct str key = round->bindings.items[from].key;
 
 		for (to = from + 1;
-		     to < round->bindings.n && str_eq(round->bindings.items[to].key, key); to++)
+		    to < round->bindings.n && str_eq(round->bindings.items[to].key, key); to++)
 			;
 		pairs[n++] = (struct value_pair){ value_string(key),
 			target_results(round, from, to, arena) };

@@ -47,7 +47,7 @@ typedef void prometheus_tried_fn(void *arg, struct value results);
 
 /* Runs the queries of a valid target spec once, with the servers that `key` may use. Calls
  * `done`, possibly before it returns, unless it returns ERR_BUSY. Ticks are not affected. */
-[[nodiscard]] enum err prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
-    prometheus_tried_fn *done, void *arg);
+[[nodiscard]] enum err prometheus_try(struct prometheus *prometheus, struct str key,
+    struct value spec, prometheus_tried_fn *done, void *arg);
 /* Returns the time that the results of prometheus_latest() describe, or 0. */
 int64_t prometheus_latest_ns(const struct prometheus *prometheus);

@@ -225,7 +225,7 @@ counts_running_jobs(const struct row_target_spec *spec)
 	struct metric_entry entry = { 0 };
 
 	for (uint32_t i = 0;
-	     spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len && !entry.running; i++)
+	    spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len && !entry.running; i++)
 		metric_entry_read(spec->metrics.items[i], &entry);
 	return entry.running;
 }
@@ -293,8 +293,7 @@ round_collect(struct round *round, struct state_view *view)
 	if (round->is_idle_poll)
 		add_idle_queries(round, view);
 	else
-		(void)table_scan(view, STATE_TABLE_TARGET, add_target_queries, round,
-		    &diag);
+		(void)table_scan(view, STATE_TABLE_TARGET, add_target_queries, round, &diag);
 	add_lookback_queries(round);
 }
 

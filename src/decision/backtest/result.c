@@ -195,8 +195,7 @@ read_divergence(struct value parts)
 		.candidate = (uint32_t)integer_or_zero(part(parts, CANDIDATE_COUNT)) };
 	struct str reason = text_or_empty(part(parts, REASON));
 
-	(void)snprintf(divergence.reason, sizeof(divergence.reason), STR_FMT,
-	    STR_ARG(reason));
+	(void)snprintf(divergence.reason, sizeof(divergence.reason), STR_FMT, STR_ARG(reason));
 	utf8_sanitize(divergence.reason);
 	return divergence;
 }

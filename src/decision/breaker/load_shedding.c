@@ -182,7 +182,7 @@ sum_conclusive(struct breaker_ctx *m)
 		last_s--;
 	/* An outage begins within the second of the last answer, so that one is left out. */
 	for (int64_t s = last_s - 1;
-	     s >= first_s && (count(before) < MIN_CALLS || before.succeeded < 2); s--)
+	    s >= first_s && (count(before) < MIN_CALLS || before.succeeded < 2); s--)
 		before = sum(m, seconds, s, last_s);
 	if (before.succeeded != 0)
 		calls_per_answer = MIN(count(before) / (double)before.succeeded,

@@ -547,7 +547,7 @@ breaker_rules_finish(struct breaker_rules *rules, const struct breaker *breaker,
 	struct arena *arena = rules->object->arena;
 
 	for (size_t i = 0; breaker->mode == BREAKER_FORCED_CLOSED && i < rules->results.matches.n;
-	     i++) {
+	    i++) {
 		struct rule_match *match = &rules->results.matches.items[i];
 
 		if (is_effective_trip(match))

@@ -242,7 +242,7 @@ seasons_ahead(const struct load_model *m, int64_t step, unsigned horizon)
 	/* These must be exactly the minutes that the horizon touches. With one
 	 * more, the regression learns to ignore a sharp, regular rise. */
 	for (int64_t minute = step / STEPS_PER_MINUTE;
-	     minute <= (step + horizon) / STEPS_PER_MINUTE; minute++) {
+	    minute <= (step + horizon) / STEPS_PER_MINUTE; minute++) {
 		uint16_t daily = m->profiles.daily[minute % MINUTES_PER_DAY];
 		double hourly = slot_get(m->profiles.hourly[minute % 60]);
 

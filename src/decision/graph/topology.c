@@ -197,7 +197,7 @@ resolve_entries(struct call_graph *graph, struct call_graph_builder *builder,
 	struct value keys = caller->depends_on;
 
 	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len && !is_over_limit(caller);
-	     i++) {
+	    i++) {
 		struct str key = value_str(keys.items[i]);
 		struct candidate *callee = map_get(&builder->targets, key);
 

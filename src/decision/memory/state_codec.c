@@ -284,7 +284,7 @@ metric_state_read(struct value map, struct scale_memory *m)
 	struct value list = get_list(map, "reported");
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < MIN(list.len, (uint32_t)MEASURE_GAUGE);
-	     i++)
+	    i++)
 		m->reported_s[i] = number(&list.items[i], INT64_MAX);
 	m->sizes.ready = (uint32_t)get_int(map, "ready", SCALE_REPLICAS_MAX);
 	m->sizes.n_past = events_read(get_list(map, "ready_past"), m->sizes.past);

@@ -63,7 +63,7 @@ raise_gauges(struct window_stats *stats, const struct window_surge *surge)
 
 	for (size_t i = 0; i < stats->n_gauges; i++)
 		for (const struct metric_gauge *gauge = surge->gauges;
-		     gauge < surge->gauges + surge->n_gauges; gauge++)
+		    gauge < surge->gauges + surge->n_gauges; gauge++)
 			if (str_eq_c(gauge->name, stats->gauges[i].name)) {
 				stats->gauges[i].value = stats->gauges[i].filled = gauge->value;
 				raised = true;

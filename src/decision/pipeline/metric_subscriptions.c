@@ -22,7 +22,7 @@ static void
 watch_gauges(struct value map, struct window_watch *watch)
 {
 	for (uint32_t i = 0;
-	     map.tag == VALUE_OBJECT && i < map.len && watch->n_gauges < METRIC_GAUGES_MAX; i++) {
+	    map.tag == VALUE_OBJECT && i < map.len && watch->n_gauges < METRIC_GAUGES_MAX; i++) {
 		struct str rule = map.pairs[i].val.tag == VALUE_STRING ?
 		    value_str(map.pairs[i].val) :
 		    STR("");

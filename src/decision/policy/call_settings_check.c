@@ -95,7 +95,7 @@ static void
 check_rules(struct checker *c, struct position from, const struct ast_list *ref)
 {
 	for (size_t i = 0; i < rego_policy_n_rules(c->analysis->rego) && analysis_step(c->analysis);
-	     i++) {
+	    i++) {
 		struct position at = from;
 		const struct ast_list *path;
 		size_t k = ref->n;

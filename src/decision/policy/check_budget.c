@@ -207,7 +207,7 @@ check_namesakes(struct analysis *a, const struct definition *d)
 	struct str reason = policy_ref_part(&d->ast->head.ref->list, 1);
 
 	for (size_t i = 0; reason.len != 0 && a->definitions.items[i] != d && analysis_step(a);
-	     i++) {
+	    i++) {
 		const struct definition *other = a->definitions.items[i];
 
 		if (other->name == d->name || !str_eq(other->name->word, d->name->word) ||

@@ -210,7 +210,7 @@ check_membership(struct frame *f, const struct fact *item, const struct fact *co
 		return;
 	f->summary.is_guarded |= value_defined(item->constant);
 	for (uint32_t i = 0; item->field != NULL && i < members.len && analysis_step(f->analysis);
-	     i++) {
+	    i++) {
 		struct fact member = fact_from_value(members.items[i]);
 
 		if (member.types == item->types && may_have_spare_numbers)

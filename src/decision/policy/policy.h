@@ -112,7 +112,8 @@ const struct rule_set *policy_rule_set(const struct policy *policy);
 
 /* Validates a spec and its settings before it is committed. Returns ERR_INVAL with the
  * offending key, and suggests the closest name for an unknown key. */
-[[nodiscard]] enum err policy_check_spec(enum row_object kind, struct value spec, struct diag *diag);
+[[nodiscard]] enum err policy_check_spec(enum row_object kind, struct value spec,
+    struct diag *diag);
 
 /* Likewise validates the spec in a policy test or a simulation, which may omit required fields
  * and have those of test_scenario.def. Allocates in `arena`. */
@@ -148,8 +149,9 @@ bool policy_has_verdict(const struct policy *policy);
  * *ret_reason to its reason in `arena`, or to NULL. Each layer supplies its own data. A package
  * with any failing rule for circuits exempts nothing. Without a match, returns the error of such a
  * package. `policy` may be NULL. */
-[[nodiscard]] enum err policy_find_exemption(const struct policy *policy, enum scope_level least_level,
-    const struct rego_eval *eval, struct arena *arena, const char **ret_reason, struct diag *diag);
+[[nodiscard]] enum err policy_find_exemption(const struct policy *policy,
+    enum scope_level least_level, const struct rego_eval *eval, struct arena *arena,
+    const char **ret_reason, struct diag *diag);
 /* Returns true if `deny`, the value of that rule, is true or a set with any message. */
 bool policy_denies(struct value deny);
 

@@ -56,9 +56,9 @@ void policy_cache_sweep(struct policy_cache *cache);
 /* Builds the data.external that the bundle of `scope` reads, for code that compiles a bundle
  * with its tests. The result is in `arena`, and borrows from the cache until its next sweep.
  * Returns the error of `reader`, or ERR_SYNTAX. */
-[[nodiscard]] enum err policy_cache_external(struct policy_cache *cache, const struct catalog *catalog,
-    struct scope scope, struct blob_reader reader, struct arena *arena, struct value *ret,
-    struct diag *diag);
+[[nodiscard]] enum err policy_cache_external(struct policy_cache *cache,
+    const struct catalog *catalog, struct scope scope, struct blob_reader reader,
+    struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Blobs in memory, for a caller that cannot keep their source open while it compiles. */
 

@@ -48,7 +48,7 @@ check_deny_rule(const struct layer *layer, const struct row_rollout *rollout, in
 		rego_errors_format(&errors, &text);
 	}
 	for (uint32_t i = 0; (deny.tag == VALUE_SET || deny.tag == VALUE_ARRAY) && i < deny.len;
-	     i++) {
+	    i++) {
 		buf_add_c(&text, text.len == 0 ? "" : "; ");
 		if (deny.items[i].tag == VALUE_STRING)
 			buf_add_str(&text, value_str(deny.items[i]));

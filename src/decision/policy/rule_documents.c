@@ -150,7 +150,7 @@ state_in_data(struct str path, struct value data)
 	struct value found = wire_get(data, "external");
 
 	for (int n = str_is_below(path, STR(SHARED_DOCUMENTS)) ? 2 : 1; n > 0 && path.len != 0;
-	     n--) {
+	    n--) {
 		ptrdiff_t slash = str_find(path, STR("/"), 0);
 		size_t len = slash < 0 ? path.len : (size_t)slash;
 

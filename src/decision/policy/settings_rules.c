@@ -83,8 +83,8 @@ merge_members(struct arena *arena, const struct call_field *parent, struct value
 		const struct call_field *field = NULL;
 
 		if (parent == NULL || parent->type == CALL_FIELD_GROUP)
-			(void)call_settings_check_field(parent == NULL ? "" : parent->name,
-			    name, VALUE_UNDEF, &field, NULL);
+			(void)call_settings_check_field(parent == NULL ? "" : parent->name, name,
+			    VALUE_UNDEF, &field, NULL);
 		if (field != NULL &&
 		    (field->type == CALL_FIELD_GROUP || field->type == CALL_FIELD_MAP))
 			v = merge_members(arena, field, before, v, winner);
@@ -159,7 +159,7 @@ settings_rules_mark_overruled(struct arena *arena, struct rule_results *results)
 		struct rule_match *match = &results->matches.items[i];
 
 		for (int level = (int)match->origin.level + 1;
-		     match->kind == RULE_SETTINGS && level < SCOPE_LEVELS; level++) {
+		    match->kind == RULE_SETTINGS && level < SCOPE_LEVELS; level++) {
 			if (!value_defined(by_level[level]) ||
 			    !contradict(arena, match->settings, by_level[level]))
 				continue;

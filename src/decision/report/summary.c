@@ -112,7 +112,7 @@ static void
 close_difference(struct report *r, struct difference *d)
 {
 	for (size_t i = REPORT_DIFFERENCES_MAX;
-	     i-- > 0 && fabs(d->fewer) > fabs(r->largest[i].fewer);) {
+	    i-- > 0 && fabs(d->fewer) > fabs(r->largest[i].fewer);) {
 		if (i + 1 < REPORT_DIFFERENCES_MAX)
 			r->largest[i + 1] = r->largest[i];
 		r->largest[i] = *d;

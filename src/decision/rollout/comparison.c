@@ -165,7 +165,7 @@ comparison_new(const struct row_rollout_comparison *stored)
 	copy_sums(&c->sums, stored);
 	rollout_timeline_load(&c->timeline, stored->periods);
 	for (uint32_t i = 0; stored->divergences.tag == VALUE_ARRAY && i < stored->divergences.len;
-	     i++)
+	    i++)
 		load_entry(c, stored->divergences.items[i]);
 	return c;
 }

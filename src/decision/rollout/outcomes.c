@@ -218,7 +218,7 @@ read_past(struct outcome_object *object, struct source *source, int64_t now_s)
 	int64_t last_s = (now_s - 1) / WINDOW_INTERVAL_S * WINDOW_INTERVAL_S;
 
 	for (int64_t at_s = MAX(last_s - WINDOW_EXACT_S, (int64_t)0) + WINDOW_INTERVAL_S;
-	     at_s <= last_s; at_s += WINDOW_INTERVAL_S) {
+	    at_s <= last_s; at_s += WINDOW_INTERVAL_S) {
 		struct period period = read_window(source, WINDOW_INTERVAL_S, at_s);
 
 		/* Queries lag, so their first result describes the past. */

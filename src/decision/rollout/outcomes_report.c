@@ -257,7 +257,7 @@ static void
 restore_objects(struct outcomes *o, struct value saved, bool tested)
 {
 	for (uint32_t i = 0; saved.tag == VALUE_OBJECT && i < saved.len && i < OUTCOMES_SAVED_MAX;
-	     i++) {
+	    i++) {
 		struct outcome_object *object;
 		double *numbers[SAVED_NUMBERS];
 

@@ -90,8 +90,7 @@ read_scale_settings(struct str key, const struct object_version *version,
 	struct setting_layer *layer = NULL;
 
 	policy_scale_settings(version->policy, key, version->spec, ret);
-	(void)setting_layer_new(ROW_TARGET, wire_get(version->spec, "settings"), &layer,
-	    NULL);
+	(void)setting_layer_new(ROW_TARGET, wire_get(version->spec, "settings"), &layer, NULL);
 	scale_settings_apply(ret, layer);
 	return layer;
 }

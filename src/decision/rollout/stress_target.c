@@ -359,7 +359,7 @@ model_report_slot(const struct model *m, struct run *run, int64_t end_s,
 	sums->memory_n = memory < 0 ? 0 : (uint64_t)length_s;
 	sums->memory_sum = memory * (double)sums->memory_n;
 	for (bucket.start_s = end_s - SLOT_S + length_s - 1; bucket.start_s < end_s;
-	     bucket.start_s += length_s) {
+	    bucket.start_s += length_s) {
 		sums->requests = driver_count(&run->calls, rate * (double)length_s);
 		sums->errors = driver_count(&run->errors, (double)sums->requests * MIN(errors, 1));
 		sums->slow = driver_count(&run->slow, (double)sums->requests * signals[SLOW]);
@@ -863,8 +863,8 @@ stress_target(struct stress *s)
 
 	model_init(&m, s);
 	/* A schedule in the spec needs a layer that outlives the tests. */
-	(void)setting_layer_new(ROW_TARGET,
-	    wire_get(s->specs[STRESS_CANDIDATE], "settings"), &layer, NULL);
+	(void)setting_layer_new(ROW_TARGET, wire_get(s->specs[STRESS_CANDIDATE], "settings"),
+	    &layer, NULL);
 	scale_settings_apply(&m.settings[STRESS_CANDIDATE], layer);
 	stress_idle(&m, now_s);
 	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)

@@ -98,7 +98,7 @@ rollout_timeline_load(struct rollout_timeline *log, struct value periods)
 {
 	log->n = 0;
 	for (uint32_t i = 0;
-	     periods.tag == VALUE_ARRAY && i < periods.len && log->n < TIMELINE_PERIODS_MAX; i++)
+	    periods.tag == VALUE_ARRAY && i < periods.len && log->n < TIMELINE_PERIODS_MAX; i++)
 		if (period_read(periods.items[i], &log->periods[log->n]))
 			log->n++;
 }

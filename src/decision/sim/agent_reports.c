@@ -104,8 +104,8 @@ reporter_load(struct reporter *r, double cpu, int64_t start_s)
 {
 	/* Every agent reports the mean of all replicas. */
 	for (size_t i = 0; i < r->n_agents; i++)
-		(void)buckets_set_utilization(r->agents[i].buckets, r->keys[r->n_instances],
-		    cpu, -1, start_s);
+		(void)buckets_set_utilization(r->agents[i].buckets, r->keys[r->n_instances], cpu,
+		    -1, start_s);
 }
 
 static void

@@ -316,7 +316,7 @@ run_slot(struct run *r)
 	now->load = MIN(scenario_load_at(r->loop.scenario, (double)r->loop.now_ms / 1000),
 	    CALL_MODEL_LOAD_MAX);
 	for (r->next -= now->load * SIM_SLOT_MS / 1000; r->next < 0;
-	     r->next += sim_draw_exponential(&r->arrival_rng))
+	    r->next += sim_draw_exponential(&r->arrival_rng))
 		call_once(r);
 }
 
@@ -484,7 +484,7 @@ run_calls(const struct sim_scenario *scenario, const struct sim_run_options *opt
 		r->loop.now_ms = at_s * SECOND_MS;
 		e = second_begin(r, at_s, diag);
 		for (; e == OK && r->loop.now_ms < (at_s + 1) * SECOND_MS;
-		     r->loop.now_ms += SIM_SLOT_MS)
+		    r->loop.now_ms += SIM_SLOT_MS)
 			run_slot(r);
 	}
 	for (at_s = MAX(length_s - SECONDS, 0); e == OK && at_s < length_s; at_s++)

@@ -298,7 +298,7 @@ begin_second(struct graph_model *m, struct graph_service *s)
 	s->is_silent = false;
 	s->calls = s->arrived = s->failed = 0;
 	for (const struct sim_event *e = scenario->events;
-	     e < scenario->events + scenario->n_events; e++) {
+	    e < scenario->events + scenario->n_events; e++) {
 		struct graph_call own = { .service = s, .own_s = e->call_s };
 		double added = scenario->load * (event_load_factor(e, m->now_s) - 1);
 
@@ -389,7 +389,7 @@ graph_model_free(struct graph_model *m)
 		release(m->agenda.items[i].call);
 	for (size_t i = 0; i < m->scenario->n_services; i++) {
 		for (struct graph_call *call = m->services[i].first, *next; call != NULL;
-		     call = next) {
+		    call = next) {
 			next = call->next;
 			release(call);
 		}

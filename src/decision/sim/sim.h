@@ -83,8 +83,8 @@ struct sim_scenarios {
     struct sim_scenarios *ret, struct diag *diag);
 /* Parses one scenario, named "test", from an object with those keys. Returns
  * ERR_INVAL with the offending key. */
-[[nodiscard]] enum err sim_scenario_read(struct arena *arena, struct value v, struct sim_scenario *ret,
-    struct diag *diag);
+[[nodiscard]] enum err sim_scenario_read(struct arena *arena, struct value v,
+    struct sim_scenario *ret, struct diag *diag);
 
 /* Breakers and autoscalers */
 

@@ -71,7 +71,7 @@ parse_row(struct parser *p, struct str line)
 		return p->line == 1 ? OK : /* The first line is the header. */
 				      invalid(p,
 					  "expected minute,load: the minute is not a "
-							    "number");
+					  "number");
 	if (!parse_number(trim(line), &row.load))
 		return invalid(p, "expected minute,load: the load is not a number");
 	if (!(row.minute >= 0 && row.minute <= NUMBER_MAX))

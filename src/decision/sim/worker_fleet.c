@@ -53,7 +53,7 @@ count_groups(const struct worker_fleet *f, size_t first, size_t end, int64_t now
 	struct replica_count count = { 0 };
 
 	for (const struct replica_group *g = f->groups.items + first; g < f->groups.items + end;
-	     g++) {
+	    g++) {
 		count.all += g->n;
 		count.ready += g->ready_s <= now_s ? g->n : 0;
 	}

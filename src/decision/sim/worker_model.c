@@ -626,7 +626,7 @@ find_cold_calls(const struct worker_model *m)
 	double all = 0, cold = 0, cold_time = 0;
 
 	for (const struct replica_group *g = f->groups.items; g < f->groups.items + f->groups.n;
-	     g++) {
+	    g++) {
 		double speed = worker_fleet_speed(f, g);
 		double calls = g->n * (m->scenario->round_robin != 0 ? 1 : speed);
 

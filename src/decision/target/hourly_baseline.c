@@ -152,7 +152,7 @@ baseline_add(struct arena *arena, struct str baseline, int64_t hour, uint32_t re
 	band_find(&old, hour, band);
 	buf_printf(&text, "%lld %.*s%c%c", (long long)hour, BAND_LEN, band, low, high);
 	for (int64_t age = 1;
-	     elapsed >= 0 && elapsed < HOURS && age < MIN(elapsed + known, (int64_t)HOURS); age++) {
+	    elapsed >= 0 && elapsed < HOURS && age < MIN(elapsed + known, (int64_t)HOURS); age++) {
 		pair = hour_at(&old, age - elapsed);
 		buf_add(&text, pair == NULL ? "  " : pair, 2);
 	}

@@ -399,7 +399,7 @@ static void
 queue_dispatch(struct queue *queue, size_t window)
 {
 	for (size_t left = queue->waiting.n;
-	     left > 0 && queue->waiting.n > 0 && queue->running.n < window; left--) {
+	    left > 0 && queue->waiting.n > 0 && queue->running.n < window; left--) {
 		struct k8s_call *call = queue->waiting.first;
 		char cause[DIAG_TEXT_MAX];
 		struct diag diag = { 0 };

@@ -414,7 +414,7 @@ k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
 	bool can_scale;
 
 	for (const struct catalog_entry *entry = map_get(&catalog->kinds, singular); entry != NULL;
-	     entry = entry->homonym) {
+	    entry = entry->homonym) {
 		if (dot >= 0 && !str_eq_c(group, entry->resource.group))
 			continue;
 		if (best == NULL || resource_rank(&entry->resource) > resource_rank(best)) {

@@ -40,8 +40,8 @@ void k8s_discovery_free(struct k8s_discovery *discovery);
     const struct k8s_resource **ret, struct diag *diag);
 /* Finds any resource by an object reference, such as "apps/v1" and "Deployment".
  * Only the group of `api_version` counts. Fails like the function above. */
-[[nodiscard]] enum err k8s_discovery_find_kind(struct k8s_discovery *discovery, struct str api_version,
-    struct str kind, const struct k8s_resource **ret, struct diag *diag);
+[[nodiscard]] enum err k8s_discovery_find_kind(struct k8s_discovery *discovery,
+    struct str api_version, struct str kind, const struct k8s_resource **ret, struct diag *diag);
 /* Finds a group's preferred version, such as "custom.metrics.k8s.io/v1beta2".
  * Fails like the functions above, and the result is valid as long as theirs. */
 [[nodiscard]] enum err k8s_discovery_find_group(struct k8s_discovery *discovery, struct str group,

@@ -33,8 +33,8 @@ struct token_reviewer_config { /* The reviewer borrows the strings. */
 };
 
 /* Creates a reviewer. Fails like k8s_client_new(). */
-[[nodiscard]] enum err token_reviewer_new(uv_loop_t *loop, const struct token_reviewer_config *config,
-    struct token_reviewer **ret, struct diag *diag);
+[[nodiscard]] enum err token_reviewer_new(uv_loop_t *loop,
+    const struct token_reviewer_config *config, struct token_reviewer **ret, struct diag *diag);
 
 /* Cancels all reviews and frees the reviewer. Accepts NULL. */
 void token_reviewer_free(struct token_reviewer *reviewer);
@@ -42,8 +42,8 @@ void token_reviewer_free(struct token_reviewer *reviewer);
 /* Implements `authenticate` of struct http_listener_config at the monotonic `now_ns`. Returns
  * ERR_NOTFOUND, without a review, unless the token is a JWT for the audience. While the API
  * server does not answer, a token that it has accepted stays valid until it expires. */
-[[nodiscard]] enum err token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token,
-    int64_t now_ns, struct http_principal *principal, struct diag *diag);
+[[nodiscard]] enum err token_reviewer_authenticate(struct token_reviewer *reviewer,
+    struct str token, int64_t now_ns, struct http_principal *principal, struct diag *diag);
 
 /* Finds the node of the pod that owns a token from the address `host`, for a reviewer with an
  * `account`. The result is "" if the token has no pod or node, and is valid until the next call.

@@ -115,8 +115,8 @@ void collector_set_close(struct collector_set *sources);
 /* Ingests an OTLP metrics request, with the errors of
  * collector_set_remote_write(). Appends the response, which reports rejected
  * points, in the body's encoding. */
-[[nodiscard]] enum err collector_set_otlp(struct collector_set *sources, const struct push_body *body,
-    struct buf *response, struct diag *diag);
+[[nodiscard]] enum err collector_set_otlp(struct collector_set *sources,
+    const struct push_body *body, struct buf *response, struct diag *diag);
 /* Returns the statsd UDP port, or 0 if there is none. */
 unsigned collector_set_statsd_port(const struct collector_set *sources);
 /* A commented example of the `sources` key, for the sample configuration. */

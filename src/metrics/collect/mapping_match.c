@@ -57,8 +57,8 @@ mapping_matches_register(struct mapping_match *matches, size_t n)
 		if (match->counter == NULL) {
 			match->counter = mem_zalloc(sizeof(*match->counter) + match->to.len);
 			memcpy(match->counter->name, match->to.p, match->to.len);
-			(void)map_put(counters,
-			    str_from(match->counter->name, match->to.len), match->counter);
+			(void)map_put(counters, str_from(match->counter->name, match->to.len),
+			    match->counter);
 		}
 		match->counter->n_series++;
 		match->counter->n_streams += match->calls.kind == SERIES_STREAM;

@@ -40,7 +40,8 @@ struct resource_usage {
 /* Reads the bytes that the network namespace of `process`, a directory /proc/PID, has received.
  * Loopback is left out, since a sidecar would count each call twice. Fails like
  * procfs_read_text(). */
-[[nodiscard]] enum err procfs_read_received_bytes(const char *process, double *ret, struct diag *diag);
+[[nodiscard]] enum err procfs_read_received_bytes(const char *process, double *ret,
+    struct diag *diag);
 
 /* Returns true if `process` is the first of a PID namespace directly below that of its /proc. */
 bool procfs_is_container_init(const char *process);

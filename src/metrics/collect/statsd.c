@@ -183,8 +183,7 @@ get_gauge(struct statsd *statsd)
 		}
 		gauge = mem_zalloc(sizeof(*gauge));
 		gauge->key = mem_memdup0(statsd->key.data, statsd->key.len);
-		(void)map_put(&statsd->gauges, str_from(gauge->key, statsd->key.len),
-		    gauge);
+		(void)map_put(&statsd->gauges, str_from(gauge->key, statsd->key.len), gauge);
 	} else {
 		gauge_unlink(gauge);
 	}

@@ -406,7 +406,7 @@ route_add(struct arena *arena, struct map *routes, const struct dialect *dialect
 	struct str name;
 
 	for (const char *const *l = dialect->exporter->route_labels; label == NULL && *l != NULL;
-	     l++)
+	    l++)
 		label = dialect_find_label(s->labels, *l);
 	name = label != NULL ? value_str(label->val) : STR("");
 	route = map_get(routes, name);

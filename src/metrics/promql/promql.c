@@ -92,8 +92,7 @@ read_sample(struct value sample, double *ret, char reason[PROMQL_REASON_MAX])
 	double number;
 
 	if (!parse_number(promql_sample_value(sample), &number)) {
-		(void)snprintf(reason, PROMQL_REASON_MAX,
-		    "the sample value is not a number");
+		(void)snprintf(reason, PROMQL_REASON_MAX, "the sample value is not a number");
 		return PROMQL_FAILED;
 	}
 	if (!isfinite(number))

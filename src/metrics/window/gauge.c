@@ -43,7 +43,7 @@ gauges_commit(struct series *series)
 	size_t i = 0, k;
 
 	for (k = 0;
-	     k < series->n_requested_gauges && series->n_requested_gauges == series->n_gauges; k++)
+	    k < series->n_requested_gauges && series->n_requested_gauges == series->n_gauges; k++)
 		if (strcmp(series->gauges[k].name, series->requested_gauges[k].name) != 0)
 			break;
 	if (k == series->n_requested_gauges && series->n_requested_gauges == series->n_gauges) {

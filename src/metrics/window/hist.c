@@ -296,7 +296,7 @@ cell_add(struct hist_cells **cells, unsigned index, uint64_t count)
 		for (i = 0; i < n; i++) { \
 			unsigned k = pairs[i].index - (unsigned)cells->from; \
 			uint64_t sum = (uint64_t)at[k] + pairs[i].count; \
-			if (sum > (type)-1) \
+			if (sum > (type) - 1) \
 				break; \
 			at[k] = (type)sum; \
 			cells->total += pairs[i].count; \

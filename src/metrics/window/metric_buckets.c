@@ -555,8 +555,8 @@ buckets_add_replica(struct buckets *set, struct str key, uint64_t id, unsigned v
 			return false;
 		replica = mem_zalloc(sizeof(*replica));
 		replica->id = id;
-		(void)map_put(&series->replicas,
-		    str_from((const char *)&replica->id, sizeof(id)), replica);
+		(void)map_put(&series->replicas, str_from((const char *)&replica->id, sizeof(id)),
+		    replica);
 	}
 	/* The replica's series can have different intervals, of which the longest counts. */
 	if (now_s + valid_s > replica->seen_s + replica->valid_s)

@@ -89,7 +89,7 @@ read_latency(const struct series *series, unsigned window_s, int64_t at_s, struc
 		return;
 	}
 	for (step = MAX(from, head - (int64_t)series->intervals.cap + 1); step < MIN(to, head + 1);
-	     step++)
+	    step++)
 		hist_add_cells(hist, latency_at(series, step));
 }
 

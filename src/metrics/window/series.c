@@ -86,7 +86,7 @@ shares_from(const struct metric_bucket *bucket)
 
 	for (i = 0; i < bucket->n_latency; i++)
 		latencies += bucket->latency[i].count;
-#define SHARE(n) (uint32_t) MIN((uint64_t)(n), (uint64_t)SHARE_STEP_MAX)
+#define SHARE(n) (uint32_t)MIN((uint64_t)(n), (uint64_t)SHARE_STEP_MAX)
 	return (struct shares){ .v = {
 				    [SHARE_REQUESTS] = SHARE(s->requests),
 				    [SHARE_ERRORS] = SHARE(s->errors),
@@ -497,7 +497,7 @@ series_resize(struct series *series, uint32_t cap)
 		return;
 	latency = mem_calloc(cap, sizeof(*latency));
 	for (step = MAX(series->intervals.head - (int64_t)MIN(cap, old) + 1, 0);
-	     step <= series->intervals.head; step++) {
+	    step <= series->intervals.head; step++) {
 		latency[step % cap] = *series_interval(series, step);
 		*series_interval(series, step) = (struct interval_latency){ 0 };
 	}
@@ -536,7 +536,7 @@ series_set_windows(struct series *series, const unsigned *windows_s, size_t n)
 		struct rolling *rolling = &series->rolling[k];
 
 		for (step = MAX(series->intervals.head - (int64_t)rolling->n, 0);
-		     step < series->intervals.head; step++)
+		    step < series->intervals.head; step++)
 			hist_cells_merge(&rolling->cells, series_interval(series, step)->all);
 	}
 }

@@ -50,7 +50,7 @@ window_store_limited_by(const struct window_store *store, struct str region)
 	uint64_t max = 0;
 
 	for (size_t i = 0;
-	     store->exceeded != NULL && (e = map_next(&store->exceeded->holders, &i)) != NULL;) {
+	    store->exceeded != NULL && (e = map_next(&store->exceeded->holders, &i)) != NULL;) {
 		uint64_t used = namespace_share_used(store->exceeded, e->key);
 
 		if (used > max && str_is_below(e->key, region)) {
@@ -350,7 +350,7 @@ evict_grown_parts(struct window_store *store, size_t n_kept)
 		struct str scope = region_key_scope(e->key);
 
 		for (size_t k = 0;
-		     series->parts.n > n_kept && (p = map_next(&series->parts, &k)) != NULL;) {
+		    series->parts.n > n_kept && (p = map_next(&series->parts, &k)) != NULL;) {
 			struct agent *agent = ((struct part *)p->data)->agent;
 			size_t bytes;
 

@@ -660,14 +660,14 @@ size_t window_store_write_block(struct window_store *store, const struct block_s
 /* Appends a copy of the record without other regions' keys and without the
  * names of agents that appear only in those. Returns ERR_CORRUPT if it is
  * invalid. */
-[[nodiscard]] enum err metric_block_filter_region(struct str bytes, struct str region, struct buf *ret,
-    struct diag *diag);
+[[nodiscard]] enum err metric_block_filter_region(struct str bytes, struct str region,
+    struct buf *ret, struct diag *diag);
 /* Receives one key of a record. `latency` is NULL if there are no samples. */
 typedef void metric_block_visit_fn(void *data, const struct block_span *span, struct str key,
     const struct metric_sums *sums, const struct hist_cells *latency);
 /* Calls `visit` for each key of a record. Returns ERR_CORRUPT if it is invalid. */
-[[nodiscard]] enum err metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
-    struct diag *diag);
+[[nodiscard]] enum err metric_block_visit(struct str bytes, metric_block_visit_fn *visit,
+    void *data, struct diag *diag);
 /* Restricts later restores to watched keys, for callers that read few keys from
  * many blocks. */
 void window_store_restore_watched(struct window_store *store);

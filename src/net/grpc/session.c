@@ -262,8 +262,7 @@ call_consume(struct call *call, size_t len)
 	if (call->throttled || call->waiting != NULL || call->withheld == 0)
 		return;
 	/* This fails if the stream has just closed. */
-	(void)nghttp2_session_consume_stream(call->session->h2, call->stream,
-	    call->withheld);
+	(void)nghttp2_session_consume_stream(call->session->h2, call->stream, call->withheld);
 	call->withheld = 0;
 }
 

@@ -79,8 +79,8 @@ void http_client_free(struct http_client *client);
 /* Starts a request. Fails like egress_route_find(), with ERR_INVAL for too many headers, or with
  * ERR_BUSY at HTTP_CALLS_MAX; the callback is then not called. `ret` may be
  * NULL, and `*ret` is valid until the callback. */
-[[nodiscard]] enum err http_call(struct http_client *client, const struct http_call_options *options,
-    struct http_call **ret, struct diag *diag);
+[[nodiscard]] enum err http_call(struct http_client *client,
+    const struct http_call_options *options, struct http_call **ret, struct diag *diag);
 /* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);
 

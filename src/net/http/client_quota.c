@@ -51,8 +51,7 @@ get_client_name(const struct http_principal *principal, char out[PKI_URI_MAX])
 	if (principal->certified)
 		pki_identity_write(&principal->identity, out);
 	else if (principal->token != HTTP_ANONYMOUS)
-		(void)snprintf(out, PKI_URI_MAX, "the token in line %u",
-		    principal->token_line);
+		(void)snprintf(out, PKI_URI_MAX, "the token in line %u", principal->token_line);
 	else if (principal->local)
 		(void)snprintf(out, PKI_URI_MAX, "user %u", (unsigned)principal->uid);
 	else

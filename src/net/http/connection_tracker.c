@@ -86,7 +86,7 @@ conn_is_answered(const struct http_conn *conn)
 	return conn->tls != NULL && !conn->had_request &&
 	    tls_has_answered(MHD_get_connection_info(conn->connection,
 		MHD_CONNECTION_INFO_GNUTLS_SESSION)
-				 ->tls_session);
+		    ->tls_session);
 }
 
 static bool

@@ -50,8 +50,8 @@ bool http_conn_peer_closed(struct MHD_Connection *connection);
 void http_conn_drop(struct MHD_Connection *connection);
 /* Returns the identity in a TLS client's certificate. Returns ERR_NOTFOUND if there is
  * none, or ERR_DENIED if it is not valid now. */
-[[nodiscard]] enum err http_conn_get_identity(struct MHD_Connection *connection, const struct pki *pki,
-    struct pki_identity *ret, struct diag *diag);
+[[nodiscard]] enum err http_conn_get_identity(struct MHD_Connection *connection,
+    const struct pki *pki, struct pki_identity *ret, struct diag *diag);
 /* Drops connections that have missed their deadline, or whose certificate is no
  * longer valid. */
 void http_conns_expire(const struct http_conn_set *set, const struct pki *pki);

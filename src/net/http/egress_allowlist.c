@@ -174,7 +174,8 @@ static const struct {
 	const char *network;
 	size_t offset;
 } embeddings[] = {
-	{ "64:ff9b::/96", 12 }, { "64:ff9b:1::/96", 12 }, /* NAT64 */
+	{ "64:ff9b::/96", 12 },
+	{ "64:ff9b:1::/96", 12 }, /* NAT64 */
 	{ "::ffff:0:0:0/96", 12 }, /* IPv4-translated (RFC 2765) */
 	{ "::/96", 12 }, /* IPv4-compatible */
 	{ "2002::/16", 2 }, /* 6to4 */

@@ -11,8 +11,8 @@ struct handshake_throttle;
 
 /* Creates a throttle, or returns ERR_IO. `run` must run libmicrohttpd once and
  * then call handshake_throttle_sweep(). */
-[[nodiscard]] enum err handshake_throttle_new(uv_loop_t *loop, void (*run)(void *server), void *server,
-    struct handshake_throttle **ret, struct diag *diag);
+[[nodiscard]] enum err handshake_throttle_new(uv_loop_t *loop, void (*run)(void *server),
+    void *server, struct handshake_throttle **ret, struct diag *diag);
 /* Resumes all suspended connections, which libmicrohttpd requires before it
  * stops. Memory is freed in the next loop iteration. */
 void handshake_throttle_free(struct handshake_throttle *throttle);

@@ -369,8 +369,7 @@ http_headers(const struct http_request *request,
 	struct header_reader reader = { fn, ctx,
 		pending->grant.principal.user != NULL || request->namespace.len != 0 };
 
-	(void)MHD_get_connection_values(pending->connection, MHD_HEADER_KIND, header_read,
-	    &reader);
+	(void)MHD_get_connection_values(pending->connection, MHD_HEADER_KIND, header_read, &reader);
 }
 
 const char *

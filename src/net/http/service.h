@@ -57,8 +57,8 @@ struct str http_service_url(struct str description);
 struct str http_service_option(struct str description, const char *name);
 
 /* Parses "URL [OPTION=VALUE]..." into `arena`. Returns ERR_INVAL. */
-[[nodiscard]] enum err http_service_parse(struct str description, unsigned flags, struct arena *arena,
-    struct http_service *ret, struct diag *diag);
+[[nodiscard]] enum err http_service_parse(struct str description, unsigned flags,
+    struct arena *arena, struct http_service *ret, struct diag *diag);
 
 /* Reads the current credentials into `arena`. The result also borrows from `service`. Returns
  * ERR_IO for a file that is unreadable or malformed. */
@@ -66,8 +66,8 @@ struct str http_service_option(struct str description, const char *name);
     struct http_access *ret, struct diag *diag);
 
 /* Parses and loads a description in one step. */
-[[nodiscard]] enum err http_service_read(struct str description, unsigned flags, struct arena *arena,
-    struct http_access *ret, struct diag *diag);
+[[nodiscard]] enum err http_service_read(struct str description, unsigned flags,
+    struct arena *arena, struct http_access *ret, struct diag *diag);
 
 /* Returns ERR_INVAL, with a message that begins with `key`, if http_service_read() would fail. */
 [[nodiscard]] enum err http_service_check(const char *key, struct str description, unsigned flags,

@@ -37,7 +37,8 @@ struct net_pool;
 struct net_pool *net_pool_new(uv_loop_t *loop, unsigned n_threads, unsigned queue_max);
 /* Runs `run(data)` on a worker and then `done(data)` on the loop. Returns
  * ERR_BUSY if the queue is full, or ERR_CLOSED during shutdown. */
-[[nodiscard]] enum err net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data);
+[[nodiscard]] enum err net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done,
+    void *data);
 /* Submits a job as net_pool_submit() does, with fair queuing. The jobs of one `tenant`,
  * such as a region, run in order and one at a time, and tenants take turns. Returns
  * ERR_BUSY if the tenant has filled its share of the queue. Jobs with a tenant and jobs

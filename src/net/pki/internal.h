@@ -50,8 +50,8 @@ bool pki_is_domain_name(struct str name);
 
 /* Reads a file into NUL-terminated `text`, and stores its path for later error
  * messages. */
-[[nodiscard]] enum err pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
-    struct buf *text, struct diag *diag);
+[[nodiscard]] enum err pki_read_file(const char *folder, const char *name,
+    char path[PKI_PATH_BYTES], struct buf *text, struct diag *diag);
 
 /* Works like pki_read_file(), but returns ERR_DENIED if other users can access
  * the file. */
@@ -89,8 +89,8 @@ bool pki_is_below(const char *uri, const char *issuer);
     struct diag *diag);
 /* Verifies the chain in `ctx` and returns the period in which all of it is
  * valid, or ERR_DENIED. */
-[[nodiscard]] enum err pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
-    struct diag *diag);
+[[nodiscard]] enum err pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns,
+    int64_t *ret_until_ns, struct diag *diag);
 /* Works like pki_ctx_verify() for `cert` with the untrusted intermediates
  * `others` and X509_V_FLAG_* `flags`. */
 [[nodiscard]] enum err pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) *others,

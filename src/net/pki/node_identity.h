@@ -43,6 +43,6 @@ struct node_certificate {
 };
 
 /* Signs the CSR of a node agent. It works and fails like pki_issue_agent(). */
-[[nodiscard]] enum err pki_issue_node_agent(const struct pki *pki, const struct node_certificate *node,
-    struct str request, int64_t valid_ns, const struct pki_identity *renewed,
-    struct buf *certificate, struct diag *diag);
+[[nodiscard]] enum err pki_issue_node_agent(const struct pki *pki,
+    const struct node_certificate *node, struct str request, int64_t valid_ns,
+    const struct pki_identity *renewed, struct buf *certificate, struct diag *diag);

@@ -69,7 +69,8 @@ struct pki;
 /* Loads only the CAs of `folder`, for a client that has no certificate. The
  * result serves only for pki_session_new(), and accepts peers of any cluster
  * that those CAs have signed. */
-[[nodiscard]] enum err pki_open_anonymous(const char *folder, struct pki **ret_pki, struct diag *diag);
+[[nodiscard]] enum err pki_open_anonymous(const char *folder, struct pki **ret_pki,
+    struct diag *diag);
 /* Returns true if `folder` contains a certificate under a supported name. */
 bool pki_has_certificate(const char *folder);
 
@@ -143,7 +144,8 @@ const struct pki_identity *pki_peer_identity(const struct pki_peer *peer);
 int64_t pki_peer_until_ns(const struct pki_peer *peer);
 /* Returns ERR_DENIED if the peer has since expired, been revoked or lost its CA. This
  * is cheap enough for every message, because only a change repeats the work. */
-[[nodiscard]] enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer, struct diag *diag);
+[[nodiscard]] enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer,
+    struct diag *diag);
 /* Returns ERR_DENIED if the deny list matches the peer. Thread-safe. */
 [[nodiscard]] enum err pki_peer_check_revoked(struct pki_peer *peer, struct diag *diag);
 
@@ -155,8 +157,8 @@ struct pki_proxy;
 
 /* Loads the proxy's CA from the PEM file `path`. `name` is the required common
  * name. Errors name the file. */
-[[nodiscard]] enum err pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret_proxy,
-    struct diag *diag);
+[[nodiscard]] enum err pki_proxy_open(const char *path, const char *name,
+    struct pki_proxy **ret_proxy, struct diag *diag);
 void pki_proxy_free(struct pki_proxy *proxy); /* Accepts NULL. */
 /* Verifies that an untrusted DER chain belongs to the proxy, or returns ERR_DENIED. */
 [[nodiscard]] enum err pki_proxy_check(const struct pki_proxy *proxy, struct str chain,

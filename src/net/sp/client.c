@@ -445,8 +445,7 @@ sp_client_request(struct sp_client *client, struct str bytes, sp_message_fn *on_
 static void
 set_path(struct sp_client *client, enum sp_route route, const char *feed)
 {
-	(void)snprintf(client->path, sizeof(client->path), "%s%s", sp_route_path(route),
-	    feed);
+	(void)snprintf(client->path, sizeof(client->path), "%s%s", sp_route_path(route), feed);
 }
 
 static struct sp_client *

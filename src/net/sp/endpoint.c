@@ -744,8 +744,7 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki, const struct sp_endpoint
 	TAILQ_INIT(&endpoint->paused);
 	STAILQ_INIT(&endpoint->events);
 	if (is_server(endpoint)) {
-		(void)snprintf(endpoint->address, sizeof(endpoint->address), "%s",
-		    config->address);
+		(void)snprintf(endpoint->address, sizeof(endpoint->address), "%s", config->address);
 		endpoint->config.address = endpoint->address;
 		endpoint->limit = (struct conn_limit){ .all_max = max,
 			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,

@@ -93,8 +93,8 @@ struct bundle_options {
 [[nodiscard]] enum err bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag);
 /* Like bundle_read_dir(), for the bytes of a .tar.gz, which are not retained. */
-[[nodiscard]] enum err bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
-    struct diag *diag);
+[[nodiscard]] enum err bundle_read_archive(struct arena *arena, struct str bytes,
+    struct bundle *ret, struct diag *diag);
 /* Like bundle_read_archive(), with explicit options. */
 [[nodiscard]] enum err bundle_read_archive_with(struct arena *arena, struct str bytes,
     const struct bundle_options *options, struct bundle *ret, struct diag *diag);

@@ -63,7 +63,8 @@ void bundle_files_prune(struct bundle_files *files);
 
 /* Adds the files of a .tar.gz, or of its one folder that matches `files->folder`.
  * Returns ERR_SYNTAX, ERR_LIMIT or ERR_REFUSED. */
-[[nodiscard]] enum err bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag);
+[[nodiscard]] enum err bundle_unpack(struct bundle_files *files, struct str bytes,
+    struct diag *diag);
 
 /* Appends the files as a reproducible .tar.gz, in list order. */
 [[nodiscard]] enum err bundle_pack(const struct bundle_files *files, struct buf *out,

@@ -7,8 +7,8 @@
  * `folder`. The output depends only on the bundle's files, and a signature in the folder stays
  * valid. For ".", the archive is copied. Returns ERR_REFUSED unless exactly one folder matches, and
  * otherwise fails like bundle_read_archive(). */
-[[nodiscard]] enum err bundle_extract_folder(struct str archive, const char *folder, struct buf *out,
-    struct diag *diag);
+[[nodiscard]] enum err bundle_extract_folder(struct str archive, const char *folder,
+    struct buf *out, struct diag *diag);
 
 /* Unpacks an archive under tighter limits than the usual ones, and discards the files. Returns
  * ERR_LIMIT at a limit, and otherwise fails like bundle_read_archive(). */

@@ -132,7 +132,7 @@ read_payload(struct arena *arena, struct str token, const struct bundle_verifier
 		return e;
 	e = check_signature(verifier, input, signature, diag);
 	for (const struct bundle_verifier *other = verifier->alternative; e != OK && other != NULL;
-	     other = other->alternative)
+	    other = other->alternative)
 		e = check_signature(other, input, signature, diag);
 	if (e == OK &&
 	    (jws_decode(encoded, &text) != OK ||

@@ -55,8 +55,8 @@ struct http_sink {
 
 /* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
  * URL or a missing directory. Call http_sink_close() even on failure. */
-[[nodiscard]] enum err http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
-    struct diag *diag);
+[[nodiscard]] enum err http_sink_open(struct http_sink *sink,
+    const struct decision_log_config *config, struct diag *diag);
 
 /* Releases the sink. Spooled events stay on disk. */
 void http_sink_close(struct http_sink *sink);

@@ -50,7 +50,8 @@ struct decision_logger;
 struct decision_log_config decision_log_daemon_config(const struct decision_log_config *keys,
     const char *data_dir, struct metrics *metrics);
 /* Validates a collector's URL and credentials, without opening the spool. */
-[[nodiscard]] enum err decision_log_check(const struct decision_log_config *config, struct diag *diag);
+[[nodiscard]] enum err decision_log_check(const struct decision_log_config *config,
+    struct diag *diag);
 /* Creates a logger. `*ret` is NULL if logging is disabled. Returns ERR_INVAL
  * for an invalid URL, or an error from opening the spool. */
 [[nodiscard]] enum err decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,

@@ -75,8 +75,8 @@ struct opa_authz_result {
     struct value *ret, struct diag *diag);
 
 /* Works like opa_envoy_parse_request(), but omits parsed_body and truncated_body. */
-[[nodiscard]] enum err opa_envoy_parse_head(struct arena *arena, struct str message, struct value *ret,
-    struct diag *diag);
+[[nodiscard]] enum err opa_envoy_parse_head(struct arena *arena, struct str message,
+    struct value *ret, struct diag *diag);
 
 /* Returns the denial for a request whose parsing or evaluation failed with `e`. Never
  * fail the call instead: a client can provoke these errors, and a proxy may fail open. */

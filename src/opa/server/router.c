@@ -76,8 +76,8 @@ list_allowed(struct opa_response *response, struct str path)
 		size_t len = strlen(response->allow);
 
 		if (routes[i].fn != NULL && matches_path(&routes[i], path, &rest))
-			(void)snprintf(response->allow + len, sizeof(response->allow) - len,
-			    "%s%s", len > 0 ? ", " : "", routes[i].method);
+			(void)snprintf(response->allow + len, sizeof(response->allow) - len, "%s%s",
+			    len > 0 ? ", " : "", routes[i].method);
 	}
 }
 

@@ -276,8 +276,7 @@ bad_number(struct builtin_ctx *ctx, struct str s, const char *reason)
 	struct buf quoted = { 0 };
 
 	value_to_rego(value_string(s), &quoted);
-	(void)builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s", buf_cstr(&quoted),
-	    reason);
+	(void)builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s", buf_cstr(&quoted), reason);
 	buf_fini(&quoted);
 	return BUILTIN_ERROR;
 }

@@ -299,8 +299,7 @@ query_unescape(struct builtin_ctx *ctx, struct str s, struct value *ret)
 		if (i + 2 >= s.len || ascii_hex(s.p[i + 1]) < 0 || ascii_hex(s.p[i + 2]) < 0) {
 			sink_drop(&sink);
 			value_to_rego(value_string(str_from(s.p + i, MIN(s.len - i, 3))), &quoted);
-			(void)builtin_fail(ctx, "invalid URL escape %s",
-			    buf_cstr(&quoted));
+			(void)builtin_fail(ctx, "invalid URL escape %s", buf_cstr(&quoted));
 			buf_fini(&quoted);
 			return BUILTIN_ERROR;
 		}

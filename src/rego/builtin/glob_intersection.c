@@ -178,8 +178,8 @@ read_element(struct glob *g, struct element *element)
 	if (!escaped && rune == ']')
 		return invalid(g, g->pos, "set-close ']' with no preceding '['");
 	if (!escaped && (rune == '+' || rune == '*')) {
-		(void)snprintf(text, sizeof(text),
-		    "flag '%c' must be preceded by a non-flag", (char)rune);
+		(void)snprintf(text, sizeof(text), "flag '%c' must be preceded by a non-flag",
+		    (char)rune);
 		return invalid(g, g->pos, text);
 	}
 	if (!escaped && rune == '.') {

@@ -15,5 +15,5 @@ struct rego_globs *rego_globs_new(void);
 void rego_globs_free(struct rego_globs *globs);
 /* Sets `*ret` if the whole text matches. Returns ERR_SYNTAX for an invalid
  * pattern and ERR_LIMIT if the match exceeds REGO_GLOB_STEPS_MAX. */
-[[nodiscard]] enum err rego_globs_match(struct rego_globs *globs, struct str pattern, struct str text,
-    bool *ret, struct diag *diag);
+[[nodiscard]] enum err rego_globs_match(struct rego_globs *globs, struct str pattern,
+    struct str text, bool *ret, struct diag *diag);

@@ -152,8 +152,7 @@ no_such_child(struct builtin_ctx *ctx, struct value key)
 	if (!builtin_charge_value(ctx, key))
 		return builtin_memory_exceeded(ctx);
 	value_to_rego(key, &text);
-	(void)builtin_fail(ctx, "cannot delete child key %s that does not exist",
-	    buf_cstr(&text));
+	(void)builtin_fail(ctx, "cannot delete child key %s that does not exist", buf_cstr(&text));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }

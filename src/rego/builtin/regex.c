@@ -451,8 +451,7 @@ unbalanced(struct builtin_ctx *ctx, struct str template)
 
 	sink_init(&quoted, ctx);
 	sink_quote(&quoted, template);
-	(void)builtin_fail(ctx, "unbalanced braces in " STR_FMT,
-	    STR_ARG(buf_str(&quoted.buf)));
+	(void)builtin_fail(ctx, "unbalanced braces in " STR_FMT, STR_ARG(buf_str(&quoted.buf)));
 	sink_drop(&quoted);
 	return BUILTIN_ERROR;
 }

@@ -46,8 +46,7 @@ read_number(struct str s, int64_t *ret)
 	if (!is_digits(s) || (s.len > 1 && s.p[0] == '0'))
 		return false;
 	for (i = 0; i < s.len; i++)
-		if (ckd_mul(&n, n, 10) ||
-		    ckd_add(&n, n, s.p[i] - '0'))
+		if (ckd_mul(&n, n, 10) || ckd_add(&n, n, s.p[i] - '0'))
 			return false;
 	*ret = n;
 	return true;

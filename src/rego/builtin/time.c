@@ -35,8 +35,7 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 			return builtin_fail(ctx, "more than %d time zones", CACHE_ZONES_MAX);
 		if (tz_load(name, &tz, &ctx->diag) != OK)
 			return BUILTIN_ERROR;
-		(void)map_put(&cache->zones,
-		    str_from(mem_memdup0(name.p, name.len), name.len), tz);
+		(void)map_put(&cache->zones, str_from(mem_memdup0(name.p, name.len), name.len), tz);
 	}
 	*ret = tz;
 	return BUILTIN_OK;

@@ -56,7 +56,7 @@ split_unit(struct builtin_ctx *ctx, struct str s, struct str *num, struct str *u
 		if (s.p[i + 1] == '+' || s.p[i + 1] == '-')
 			i++;
 		for (digits = 0;
-		     i + 1 + digits < s.len && isdigit((unsigned char)s.p[i + 1 + digits]);)
+		    i + 1 + digits < s.len && isdigit((unsigned char)s.p[i + 1 + digits]);)
 			digits++;
 		if (digits > EXPONENT_DIGITS_MAX)
 			return false;
@@ -225,8 +225,7 @@ read_quantity(struct builtin_ctx *ctx, const char *name, const char *quantity_na
 		if (v.text[i] != '"')
 			text[n++] = v.text[i];
 	if (memchr(text, ' ', n) != NULL)
-		(void)builtin_fail(ctx, "%s: spaces not allowed in resource strings",
-		    name);
+		(void)builtin_fail(ctx, "%s: spaces not allowed in resource strings", name);
 	else if (!split_unit(ctx, str_from(text, n), num, unit))
 		(void)builtin_fail(ctx, "%s: exponent too large", name);
 	else if (num->len == 0)

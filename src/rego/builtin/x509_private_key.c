@@ -496,7 +496,7 @@ check_pair(struct builtin_ctx *ctx, const struct certificate *cert, const struct
 
 	for (size_t i = 0; i < cert->fields.n; i++)
 		if (str_eq_c(value_str(cert->fields.pairs[i].key), "PublicKey"))
-	public = cert->fields.pairs[i].val;
+			public = cert->fields.pairs[i].val;
 	if (cert->key_kind == X509_KEY_UNKNOWN || cert->key_kind == X509_KEY_DSA)
 		return builtin_fail(ctx, "tls: unknown public key algorithm");
 	if ((int64_t)key->kind != cert->key_kind)

@@ -222,7 +222,7 @@ stage_print_calls(struct compiler *c, struct ast_module *module)
 static void
 arity_error(struct compiler *c, const struct ast_expr *expr, int arity, size_t given)
 {
-	const struct ast_term *operator= expr->call.items[0];
+	const struct ast_term *operator = expr->call.items[0];
 	const struct builtin *builtin = compile_builtin(c, operator);
 	const char *name = ref_text(c, operator);
 
@@ -265,7 +265,7 @@ check_call(struct ast_visitor *visitor, struct ast_expr *expr)
 
 	if (expr->kind != EXPR_CALL)
 		return false;
-	operator= expr->call.items[0];
+	operator = expr->call.items[0];
 	given = expr->call.n - 1;
 	builtin = compile_builtin(c, operator);
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))

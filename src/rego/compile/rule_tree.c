@@ -42,7 +42,7 @@ child_position(const struct rule_node *node, struct value key, bool *found)
 
 	*found = false;
 	for (size_t mid = search_hint_index(node->hints, key, high); low < high;
-	     mid = low + (high - low) / 2) {
+	    mid = low + (high - low) / 2) {
 		int order = value_key_cmp(node->children[mid]->key, key);
 
 		if (order == 0) {
@@ -225,9 +225,8 @@ compile_builtin(struct compiler *c, const struct ast_term *operator)
 	struct str name;
 
 	/* Skip building the name if no built-in function can match it. */
-	if (own->n == 0 &&
-	    own->capabilities == NULL &&
-	    operator->kind == TERM_REF && ast_is_var(operator->list.items[0], "data"))
+	if (own->n == 0 && own->capabilities == NULL && operator->kind == TERM_REF &&
+	    ast_is_var(operator->list.items[0], "data"))
 		return NULL;
 	name = operator_name(c->scratch, operator);
 	return name.len == 0 ? NULL : builtin_find_in(own, name);
@@ -241,7 +240,7 @@ compile_arity(struct compiler *c, const struct ast_term *operator)
 
 int
 compile_arity_resolved(struct compiler *c, const struct ast_term *operator,
-    const struct builtin * builtin)
+    const struct builtin *builtin)
 {
 	const struct rule_node *node;
 

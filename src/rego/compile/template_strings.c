@@ -125,7 +125,7 @@ rewrite_call(struct templates *t, struct ast_term *term)
 {
 	struct compiler *c = t->c;
 	struct ast_term *array = make_true(c, term->loc);
-	struct ast_term *operator= make_operator(c, STR("internal"), term->loc);
+	struct ast_term *operator = make_operator(c, STR("internal"), term->loc);
 	struct ast_list list = { 0 };
 
 	for (size_t i = 0; i < term->parts.n; i++) {

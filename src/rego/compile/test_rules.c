@@ -205,8 +205,8 @@ count_path(struct arena *arena, struct map *seen, const struct ast_module *modul
 	number = map_get(seen, buf_str(&path));
 	if (number == NULL) {
 		number = arena_zalloc(arena, sizeof(*number));
-		(void)map_put(seen,
-		    str_from(arena_strndup(arena, path.data, path.len), path.len), number);
+		(void)map_put(seen, str_from(arena_strndup(arena, path.data, path.len), path.len),
+		    number);
 	}
 	buf_fini(&path);
 	return (*number)++;

@@ -109,7 +109,7 @@ check_function(struct typing *t, const struct type_env *env, const struct ast_ex
     struct type_error *ret)
 {
 	const struct ast_list *call = &expr->call;
-	const struct ast_term *operator= call->items[0];
+	const struct ast_term *operator = call->items[0];
 	const struct type *type = type_of_term(t, env, operator);
 	size_t max_operands;
 

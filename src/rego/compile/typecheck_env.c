@@ -444,7 +444,7 @@ type_of_term(struct typing *t, const struct type_env *env, const struct ast_term
 static const struct type *
 builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
 {
-	struct ast_term operator= ast_ref_from_list(*ref);
+	struct ast_term operator = ast_ref_from_list(*ref);
 	const struct builtin *builtin;
 	struct var_entry *known;
 

@@ -13,8 +13,7 @@ schema_type(struct typing *t, size_t i, struct diag *diag)
 	if (t->schemas == NULL)
 		t->schemas = arena_zalloc(t->arena, options->n_schemas * sizeof(*t->schemas));
 	if (t->schemas[i] == NULL)
-		(void)schema_to_type(t->arena, options->schemas[i].schema, &t->schemas[i],
-		    diag);
+		(void)schema_to_type(t->arena, options->schemas[i].schema, &t->schemas[i], diag);
 	return t->schemas[i];
 }
 

@@ -290,7 +290,7 @@ collect_body(const struct collect *c, const struct ast_body *body)
 static void
 collect_call(const struct collect *c, const struct ast_list *call)
 {
-	const struct ast_term *operator= call->items[0];
+	const struct ast_term *operator = call->items[0];
 
 	if ((c->skip & VARS_SKIP_CALL_HEAD) && operator->kind == TERM_REF)
 		collect_list(c, &operator->list, 1);
@@ -352,10 +352,10 @@ binds_directly(const struct ast_expr *expr, struct str var)
 		return false;
 	for (size_t i = 1; i < call->n; i++) {
 		const struct ast_term *operand = call->items[i];
-		const struct ast_list *operator= & call->items[0]->list;
-		bool eq = call->items[0]->kind == TERM_REF &&
-			  operator->n == 1 && operator->items[0]->kind == TERM_VAR &&
-			  str_eq(operator->items[0]->var, STR("eq"));
+		const struct ast_list *operator = &call->items[0]->list;
+		bool eq = call->items[0]->kind == TERM_REF && operator->n == 1 &&
+		    operator->items[0]->kind == TERM_VAR &&
+		    str_eq(operator->items[0]->var, STR("eq"));
 
 		if (operand->kind == TERM_VAR && str_eq(operand->var, var) &&
 		    (eq || (expr->generated && i + 1 == call->n)))

@@ -57,7 +57,7 @@ const struct str *var_set_sorted(struct arena *arena, const struct var_set *set)
 
 #define VAR_SET_EACH(e, set) \
 	for (struct var_entry *e = (set)->entries; e != NULL && e < (set)->entries + (set)->n; \
-	     e++) \
+	    e++) \
 		if (e->live)
 
 /* Flags that exclude parts of the AST from variable collection. */

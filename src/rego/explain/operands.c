@@ -17,11 +17,10 @@ is_variable(const struct ast_term *term, struct str name)
 static bool
 is_equation(const struct ast_expr *expr)
 {
-	const struct ast_term *operator= expr->call.items[0];
+	const struct ast_term *operator = expr->call.items[0];
 
-	return expr->call.n == 3 &&
-	       operator->kind == TERM_REF && operator->list.n == 1 &&
-	       str_eq_c(operator->list.items[0]->var, "eq");
+	return expr->call.n == 3 && operator->kind == TERM_REF && operator->list.n == 1 &&
+	    str_eq_c(operator->list.items[0]->var, "eq");
 }
 
 bool

@@ -25,7 +25,7 @@ struct ast_expr *
 explain_new_equation(struct explainer *ex, struct ast_term *a, struct ast_term *b)
 {
 	struct ast_expr *expr = ast_new_expr(ex->arena, EXPR_CALL);
-	struct ast_term *operator= ast_new_term(ex->arena, TERM_REF);
+	struct ast_term *operator = ast_new_term(ex->arena, TERM_REF);
 	struct ast_term *name = make_variable(ex, STR("eq"));
 
 	operator->list.items = arena_memdup(ex->arena, &name, sizeof(name));

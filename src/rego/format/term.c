@@ -17,9 +17,9 @@ infix_builtin(const struct ast_term *operator)
 	const struct builtin *builtin;
 	struct buf name = { 0 };
 
-	if (operator->kind == TERM_REF && operator->list.n> 2)
+	if (operator->kind == TERM_REF && operator->list.n > 2)
 		return NULL;
-	print_term(operator, & name);
+	print_term(operator, &name);
 	builtin = builtin_find(buf_str(&name));
 	buf_fini(&name);
 	return builtin != NULL && builtin->infix != NULL ? builtin : NULL;
@@ -348,7 +348,7 @@ write_in(struct writer *w, const struct ast_list *list, bool group, const struct
 static enum write_status
 write_plain_call(struct writer *w, const struct ast_list *call)
 {
-	const struct ast_term *operator= call->items[0];
+	const struct ast_term *operator = call->items[0];
 	struct comments left = w->pending;
 	struct entries entries;
 	enum write_status status = WRITE_OK;
@@ -437,7 +437,7 @@ write_operands(struct writer *w, const struct ast_list *call, const char *infix)
 enum write_status
 write_call(struct writer *w, const struct ast_list *call)
 {
-	const struct ast_term *operator= call->items[0];
+	const struct ast_term *operator = call->items[0];
 	const struct builtin *builtin = infix_builtin(operator);
 	enum write_status status;
 

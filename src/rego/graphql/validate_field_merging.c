@@ -108,7 +108,7 @@ collect(struct gql_check *c, const struct gql_type *parent, struct value list, s
     unsigned depth, struct fields *ret)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len && depth > 0 && charge_step(c);
-	     i++) {
+	    i++) {
 		struct value node = list.items[i], name = gql_get(node, "Name");
 		enum gql_selection kind = gql_selection(c, node);
 		struct value on;

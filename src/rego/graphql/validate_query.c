@@ -342,8 +342,7 @@ walk_selections(struct gql_check *c, const struct gql_type *parent, struct value
 	if (c->depth == GQL_WALK_MAX)
 		gql_error(c, VALUE_NIL, "more than %d levels of selections", GQL_WALK_MAX);
 	for (uint32_t i = 0;
-	     c->depth < GQL_WALK_MAX && !c->halted && list.tag == VALUE_ARRAY && i < list.len;
-	     i++) {
+	    c->depth < GQL_WALK_MAX && !c->halted && list.tag == VALUE_ARRAY && i < list.len; i++) {
 		c->halted = !builtin_charge_steps(c->ctx, NODE_WORK) || arena_over(c->ctx->arena);
 		c->depth++;
 		if (!c->halted)
@@ -367,8 +366,7 @@ top_fields(struct gql_check *c, struct value list, unsigned depth, struct list *
 		if (source == NULL || !builtin_charge_steps(c->ctx, NODE_WORK))
 			return false;
 		if (kind != GQL_FIELD)
-			(void)top_fields(c, gql_get(*source, "SelectionSet"), depth - 1,
-			    ret);
+			(void)top_fields(c, gql_get(*source, "SelectionSet"), depth - 1, ret);
 		else if (gql_find_by_name(c->ctx, list_value(ret), name) == NULL)
 			list_add(c->ctx, ret, node);
 	}
@@ -615,13 +613,13 @@ gql_check(const struct gql_schema *schema, struct value document, bool parsed)
 	index_nodes(c.fragments, "Name", &c.by_name);
 	acyclic = !has_cycles(&c); /* later checks assume no cycles */
 	for (uint32_t i = 0;
-	     acyclic && !c.halted && c.operations.tag == VALUE_ARRAY && i < c.operations.len; i++) {
+	    acyclic && !c.halted && c.operations.tag == VALUE_ARRAY && i < c.operations.len; i++) {
 		walk_operation(&c, i);
 		map_fini(&c.visited);
 		c.visited = (struct map){ 0 };
 	}
 	for (uint32_t i = 0;
-	     acyclic && !c.halted && c.fragments.tag == VALUE_ARRAY && i < c.fragments.len; i++) {
+	    acyclic && !c.halted && c.fragments.tag == VALUE_ARRAY && i < c.fragments.len; i++) {
 		walk_fragment(&c, i);
 		map_fini(&c.visited);
 		c.visited = (struct map){ 0 };

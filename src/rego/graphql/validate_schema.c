@@ -309,8 +309,7 @@ read_directives(struct gql_schema *s, struct value document, bool builtin)
 		if (duplicate)
 			fail(s, AT(list.items[i]), "Cannot redeclare directive " STR_FMT ".",
 			    NAME(name));
-		(void)map_put(&s->directives, value_str(name),
-		    (void *)(uintptr_t)&list.items[i]);
+		(void)map_put(&s->directives, value_str(name), (void *)(uintptr_t)&list.items[i]);
 	}
 	for (uint32_t i = 0; extensions.tag == VALUE_ARRAY && i < extensions.len; i++)
 		if (gql_directive_find(s, gql_get(extensions.items[i], "Name")) == NULL)

@@ -265,7 +265,7 @@ gql_check_value(struct gql_check *c, struct value v, struct gql_expected_type wa
 		gql_check_value(c, gql_get(children.items[i], "Value"), inner);
 	}
 	for (uint32_t i = 0; kind == OBJECT && children.tag == VALUE_ARRAY && i < children.len;
-	     i++) {
+	    i++) {
 		struct value name = gql_get(children.items[i], "Name");
 
 		if (gql_find_by_name(c->ctx, children, name) != &children.items[i])

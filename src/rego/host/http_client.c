@@ -614,7 +614,7 @@ backoff_sleep(uint64_t retry, const struct rego_host_call *call)
 	until = clock_mono_ns() + ms * NS_PER_MS;
 	while (clock_mono_ns() < until && !is_cancelled(call))
 		(void)nanosleep(&(struct timespec){ .tv_nsec = MIN(ms, (int64_t)WAIT_MS) *
-						NS_PER_MS },
+					NS_PER_MS },
 		    NULL);
 }
 

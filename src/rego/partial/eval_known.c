@@ -101,7 +101,7 @@ eval_document(struct partial *p, const struct ast_expr *expr, struct partial_bra
 	struct value v;
 
 	for (size_t i = 0; !expr->negated && expr->n_with == 0 && partial_side(expr, i, &side);
-	     i++) {
+	    i++) {
 		const struct ast_list *ref = &side.term->list;
 
 		if (side.term->kind != TERM_REF || ref->items[0]->kind != TERM_VAR ||

@@ -516,7 +516,7 @@ add_known(struct partial *p, struct ast_term *ref, struct value v, struct withs 
 		return;
 	}
 	for (size_t i = 0;
-	     v.tag == VALUE_OBJECT && i < v.len && !partial_is_within_unknown(p, &ref->list); i++) {
+	    v.tag == VALUE_OBJECT && i < v.len && !partial_is_within_unknown(p, &ref->list); i++) {
 		struct ast_term *longer = ast_copy_term(p->arena, ref);
 
 		longer->list.items = arena_array(p->arena, ref->list.n + 1, sizeof(ref));

@@ -310,7 +310,7 @@ partial_is_ill_typed(struct partial *p, const struct ast_expr *call)
 bool
 partial_has_output(const struct partial *p, const struct ast_expr *call)
 {
-	const struct ast_term *operator= call->call.items[0];
+	const struct ast_term *operator = call->call.items[0];
 	const struct rule_node *node = compiled_find(p->plan->compiled, operator);
 	const struct builtin *builtin = called_builtin(p, call);
 

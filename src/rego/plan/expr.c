@@ -17,15 +17,14 @@ plan_expr_term(struct planner *p, const struct ast_term *term)
 /* Calls */
 
 /* A resolved operator. Either `func` or `builtin` is set. */
-struct operator
-{
+struct operator {
 	const struct ir_func *func;
 	const struct builtin *builtin;
 	unsigned arity;
 };
 
 static bool
-find_operator(struct planner *p, const struct ast_term *term, struct operator* ret)
+find_operator(struct planner *p, const struct ast_term *term, struct operator *ret)
 {
 	struct operator found = { 0 };
 	struct str name;
@@ -51,14 +50,14 @@ find_operator(struct planner *p, const struct ast_term *term, struct operator* r
 }
 
 static bool
-is_void(const struct operator* operator)
+is_void(const struct operator *operator)
 {
-	return operator->builtin != NULL &&(operator->builtin->flags & BUILTIN_VOID) != 0;
+	return operator->builtin != NULL && (operator->builtin->flags & BUILTIN_VOID) != 0;
 }
 
 /* Emits a call. `args` excludes the output operand. */
 static ir_operand
-plan_operator(struct planner *p, const struct operator* operator, struct ast_term * const * args,
+plan_operator(struct planner *p, const struct operator *operator, struct ast_term *const *args,
     size_t n)
 {
 	ir_operand operands[IR_ARGS_MAX];
@@ -102,10 +101,10 @@ plan_relation(struct planner *p, ir_operand results, const struct ast_term *outp
 }
 
 static bool
-is_operator(const struct ast_term *operator, const char * name)
+is_operator(const struct ast_term *operator, const char *name)
 {
 	if (operator->kind == TERM_REF && operator->list.n == 1)
-		operator= operator->list.items[0];
+		operator = operator->list.items[0];
 	return operator->kind == TERM_VAR && str_eq_c(operator->var, name);
 }
 
@@ -134,7 +133,7 @@ plan_call(struct planner *p, const struct ast_list *call)
 		return;
 	}
 	result = plan_operator(p, &operator, args, operator.arity);
-	if (operator.builtin != NULL &&(operator.builtin->flags & BUILTIN_RELATION) != 0)
+	if (operator.builtin != NULL && (operator.builtin->flags & BUILTIN_RELATION) != 0)
 		plan_relation(p, result, output ? args[n - 1] : NULL);
 	else if (output)
 		plan_match(p, result, args[n - 1]);

@@ -34,7 +34,7 @@ ir_node_child(const struct ir_program *program, int32_t node, struct value key)
 	uint32_t low = 0, high = at->n_children;
 
 	for (uint32_t middle = (uint32_t)search_hint_index(at->hints, key, high); low < high;
-	     middle = low + (high - low) / 2) {
+	    middle = low + (high - low) / 2) {
 		int32_t child = at->children[middle];
 		int order = value_key_cmp(program->nodes[child].key, key);
 

@@ -79,7 +79,7 @@ add_term(struct map_builder *s, const struct ast_term *term)
 	case TERM_REF: /* The head is substituted in `x[_]`, but not in `x.y`. */
 	case TERM_CALL:
 		for (size_t i = term->kind == TERM_CALL || term_is_ground(term); i < term->list.n;
-		     i++)
+		    i++)
 			add_term(s, term->list.items[i]);
 		break;
 	case TERM_OBJECT:

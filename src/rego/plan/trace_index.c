@@ -551,7 +551,7 @@ count_rules(const struct rule_node *node, bool below, size_t *n)
 {
 	for (size_t i = 0; i < node->n_rules; i++)
 		for (const struct ast_rule *rule = node->rules[i]; rule != NULL;
-		     rule = rule->else_rule)
+		    rule = rule->else_rule)
 			*n += !rule->is_default;
 	for (size_t i = 0; below && i < node->n_children; i++)
 		count_rules(node->children[i], true, n);

@@ -309,7 +309,7 @@ search_in_windows(struct search *s)
 	size_t remaining = s->text.len - s->from;
 
 	for (size_t window = FIRST_WINDOW_BYTES; window * WINDOW_GROWTH < remaining;
-	     window *= WINDOW_GROWTH) {
+	    window *= WINDOW_GROWTH) {
 		size_t end = next_boundary(s->text, s->from + window);
 		const struct re2_program *partial;
 		enum err e;

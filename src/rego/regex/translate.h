@@ -35,7 +35,8 @@ struct translation {
 /* Fills `*t`, which must be zeroed. Returns ERR_SYNTAX for the errors that it finds, and leaves
  * the others to RE2. Returns ERR_LIMIT for an unsupported class. The caller calls
  * translation_fini() in any case. */
-[[nodiscard]] enum err translate_pattern(struct str pattern, struct translation *t, struct diag *diag);
+[[nodiscard]] enum err translate_pattern(struct str pattern, struct translation *t,
+    struct diag *diag);
 
 /* Frees the members of a translation. */
 void translation_fini(struct translation *t);

@@ -72,7 +72,7 @@ decimal_integer(struct builtin_ctx *ctx, struct decimal *d, int64_t exponent, st
 		buf_add_byte(&d->digits, '0');
 	sign = d->digits.data[0] == '-';
 	for (zeros = 0; sign + zeros + 1 < d->digits.len && d->digits.data[sign + zeros] == '0';
-	     zeros++)
+	    zeros++)
 		;
 	memmove(d->digits.data + sign, d->digits.data + sign + zeros, d->digits.len - sign - zeros);
 	d->digits.len -= zeros;

@@ -71,8 +71,7 @@ add_text(struct sink *sink, const struct doc_path *path, const char *fmt, va_lis
 			sink_str(sink, va_arg(ap, struct str));
 			break;
 		case 'd':
-			(void)snprintf(number, sizeof(number), "%lld",
-			    va_arg(ap, long long));
+			(void)snprintf(number, sizeof(number), "%lld", va_arg(ap, long long));
 			sink_c(sink, number);
 			break;
 		default:
@@ -186,8 +185,7 @@ check_number(struct checker *c, const struct schema *s, struct value v, const st
 	bool multiple = true;
 
 	if (value_defined(s->multiple_of))
-		(void)record_status(c,
-		    schema_is_multiple(c->ctx, v, s->multiple_of, &multiple));
+		(void)record_status(c, schema_is_multiple(c->ctx, v, s->multiple_of, &multiple));
 	if (!multiple)
 		add_error(c, result, path, "multiple_of", "Must be a multiple of %S",
 		    decimal_float_text(c->ctx, s->multiple_of));

@@ -48,8 +48,9 @@ struct parser_options {
     enum rego_version version, bool not_keyword, struct ast_body *ret, struct rego_errors *errors);
 
 /* Parses a query with the given options. */
-[[nodiscard]] enum err parse_query_with_options(struct arena *arena, const char *file, struct str text,
-    const struct parser_options *options, struct ast_body *ret, struct rego_errors *errors);
+[[nodiscard]] enum err parse_query_with_options(struct arena *arena, const char *file,
+    struct str text, const struct parser_options *options, struct ast_body *ret,
+    struct rego_errors *errors);
 /* Parses the whole text as one Rego v1 term. */
 [[nodiscard]] enum err parse_term_text(struct arena *arena, struct str text, struct ast_term **ret,
     struct rego_errors *errors);

@@ -66,7 +66,7 @@ make_negation(struct parser *p, const struct ast_operand *part, struct ast_loc l
 static void
 error_with_on_operand(struct parser *p, const struct ast_loc *loc)
 {
-	const char *operator= token_text(p->tok.kind);
+	const char *operator = token_text(p->tok.kind);
 
 	parser_error(p, loc,
 	    "`with` modifier is not allowed on operand of `%s` (hint: Wrap the operand in `(...)` "
@@ -213,7 +213,7 @@ parse_braces(struct parser *p, enum token operator, bool negated, struct logic_o
 	parser_scan(p);
 	empty = p->tok.kind == TOKEN_RBRACE;
 	if (!parse_body(p, TOKEN_RBRACE, &ret->part.body)) {
-		if (!empty && (negated || operator!= TOKEN_EOF))
+		if (!empty && (negated || operator != TOKEN_EOF))
 			error_not_a_body(p, &mark, operator, negated);
 		return false;
 	}
@@ -246,11 +246,11 @@ parse_not_braces(struct parser *p, struct ast_loc loc, enum logic_group *found)
 
 /* -- chains of operands --------------------------------------------------- */
 
-static bool parse_operand(struct parser *p, enum token operator, struct logic_operand * ret);
+static bool parse_operand(struct parser *p, enum token operator, struct logic_operand *ret);
 
 /* Joins `io` with all following operands that are separated by `operator`. */
 static bool
-parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
+parse_joined(struct parser *p, enum token operator, struct logic_operand *io)
 {
 	VEC(struct ast_operand) parts = { 0 };
 	struct logic_operand next;
@@ -260,10 +260,10 @@ parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
 	avec_push(p->arena, &parts, io->part);
 	while (p->tok.kind == operator) {
 		parser_scan(p);
-		if (!parse_operand(p, operator, & next))
+		if (!parse_operand(p, operator, &next))
 			return false;
-		if (operator== TOKEN_LOGICAL_OR &&
-		    p->tok.kind == TOKEN_LOGICAL_AND && !parse_joined(p, TOKEN_LOGICAL_AND, &next))
+		if (operator == TOKEN_LOGICAL_OR && p->tok.kind == TOKEN_LOGICAL_AND &&
+		    !parse_joined(p, TOKEN_LOGICAL_AND, &next))
 			return false;
 		if (parts.n == 1)
 			check_not_void(p, &io->part.body, operator);
@@ -271,7 +271,7 @@ parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
 		next.part.end = p->last_end;
 		avec_push(p->arena, &parts, next.part);
 	}
-	expr = expr_new(p, operator== TOKEN_LOGICAL_OR ? EXPR_OR : EXPR_AND,
+	expr = expr_new(p, operator == TOKEN_LOGICAL_OR ? EXPR_OR : EXPR_AND,
 	    parser_span(p, io->loc, io->loc.offset, p->last_end));
 	expr->logic = (struct ast_logic){ parts.items, parts.n };
 	*io = make_operand(p, expr);
@@ -467,7 +467,7 @@ parse_negated(struct parser *p, struct ast_loc loc)
 }
 
 static bool
-parse_operand(struct parser *p, enum token operator, struct logic_operand * ret)
+parse_operand(struct parser *p, enum token operator, struct logic_operand *ret)
 {
 	struct ast_loc loc = parser_loc(p);
 	enum logic_group found;

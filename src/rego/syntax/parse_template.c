@@ -62,7 +62,7 @@ valueless_expr_name(const struct ast_expr *expr)
 		return "'some'";
 	if (expr->kind != EXPR_CALL || expr->call.n != 3)
 		return NULL;
-	operator= expr->call.items[0];
+	operator = expr->call.items[0];
 	if (operator->list.n != 1 || operator->list.items[0]->kind != TERM_VAR)
 		return NULL;
 	if (str_eq_c(operator->list.items[0]->var, "eq"))

@@ -339,9 +339,9 @@ static struct ast_term *
 parse_unary_minus(struct parser *p)
 {
 	struct ast_loc loc = parser_loc(p);
-	struct ast_term *zero, *operator, * term;
+	struct ast_term *zero, *operator, *term;
 
-	operator= operator_term(p, "minus", NULL);
+	operator = operator_term(p, "minus", NULL);
 	parser_scan(p);
 	term = parse_term_rest(p, parse_var(p));
 	if (term == NULL)

@@ -285,7 +285,7 @@ tool_capabilities(enum rego_version version, struct buf *out)
 
 enum { OLDEST = 17, LAST_OF_0 = 70 }; /* 0.17 and 0.70, encoded by version_number() */
 
-#define VERSION_NUMBER(major, minor) ((major)*1000 + (minor))
+#define VERSION_NUMBER(major, minor) ((major) * 1000 + (minor))
 
 /* Encodes "v1.12.3" as 1012. Returns -1 if the text is not a version. */
 static long
@@ -309,7 +309,7 @@ tool_capabilities_versions(struct buf *out)
 	long newest = version_number(TOOL_CAPABILITIES_VERSION);
 
 	for (long number = OLDEST; number <= newest;
-	     number = number == LAST_OF_0 ? VERSION_NUMBER(1, 0) : number + 1)
+	    number = number == LAST_OF_0 ? VERSION_NUMBER(1, 0) : number + 1)
 		buf_printf(out, "v%ld.%ld.0\n", number / VERSION_NUMBER(1, 0),
 		    number % VERSION_NUMBER(1, 0));
 	if (!str_ends_with(STR(TOOL_CAPABILITIES_VERSION), STR(".0")))

@@ -327,7 +327,7 @@ report_file(struct cover *cover, const struct rego_source *source, struct buf *j
 		&errors) == OK)
 		for (size_t i = 0; i < module->n_rules; i++)
 			for (struct ast_rule *rule = module->rules[i]; rule != NULL;
-			     rule = rule->else_rule) {
+			    rule = rule->else_rule) {
 				add_missing(&walk, &rule->head.loc);
 				ast_walk_rule(&visitor, rule);
 			}

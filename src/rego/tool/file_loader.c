@@ -177,8 +177,7 @@ read_data(struct loader *l, const char *path, struct str text)
 	if (e != OK)
 		add_diag(l->errors, path, &diag);
 	else
-		(void)load_add_data(l->arena, path, nest_document(l, doc), l->load,
-		    l->errors);
+		(void)load_add_data(l->arena, path, nest_document(l, doc), l->load, l->errors);
 }
 
 static void

@@ -226,7 +226,7 @@ erase_module_types(struct arena *arena, struct str text)
 		return NULL;
 	for (size_t i = 0; i < module->n_rules; i++)
 		for (struct ast_rule *rule = module->rules[i]; rule != NULL && !rule->is_default;
-		     rule = rule->else_rule) {
+		    rule = rule->else_rule) {
 			struct ast_term **output = rule->head.contains ? &rule->head.key :
 									 &rule->head.value;
 

@@ -8,7 +8,7 @@
 #define CHECK_ITERATION(status) \
 	do { \
 		if ((status) != 0) \
-			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : (status); \
+			return (status) > 0 && (status) < VM_RETURN ? (status) - 1 : (status); \
 		if (!vm_step(vm)) \
 			return VM_HALT; \
 	} while (0)
@@ -234,7 +234,7 @@ assign_once(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, stru
 #define PROPAGATE_STATUS(status) \
 	do { \
 		if ((status) != 0) \
-			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : (status); \
+			return (status) > 0 && (status) < VM_RETURN ? (status) - 1 : (status); \
 	} while (0)
 
 int /* tidy: dispatch loop */

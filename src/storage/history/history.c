@@ -464,14 +464,13 @@ history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE])
 	history_read_lists(history);
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	for (size_t i = history->segments.n;
-	     !found && i-- > 0 && !history->segments.items[i]->compressed;) {
+	    !found && i-- > 0 && !history->segments.items[i]->compressed;) {
 		const struct map *names = &history->segments.items[i]->blobs;
 
 		for (size_t k = 0; !found && (e = map_next(names, &k)) != NULL;) {
 			found = !map_has(&history->blobs, e->key);
 			if (found)
-				(void)snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
-				    STR_ARG(e->key));
+				(void)snprintf(ret, SHA256_HEX_SIZE, STR_FMT, STR_ARG(e->key));
 		}
 	}
 	MUST(pthread_mutex_unlock(&history->lock) == 0);

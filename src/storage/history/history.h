@@ -113,8 +113,8 @@ bool history_has_blob(struct history *history, const char *digest);
 /* Stores a blob. Empty `bytes` mark it as unavailable, so that it is not
  * requested again. An unreferenced blob survives one history_compact(), as do
  * all blobs after history_open(). */
-[[nodiscard]] enum err history_put_blob(struct history *history, const char *digest, struct str bytes,
-    struct diag *diag);
+[[nodiscard]] enum err history_put_blob(struct history *history, const char *digest,
+    struct str bytes, struct diag *diag);
 
 /* Reading */
 

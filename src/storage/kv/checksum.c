@@ -47,7 +47,7 @@ stamp_write(MDB_txn *txn, const struct store_env *env, const struct store_stamp 
     struct diag *diag)
 {
 	struct buf bytes = { 0 };
-	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
+	MDB_val key = { 5, (void *)(uintptr_t)"stamp" }, value;
 	int rc;
 
 	stamp_encode(stamp, &bytes);

@@ -40,7 +40,7 @@ enum err
 freelist_defragment(struct store_txn *txn, struct diag *diag)
 {
 	struct store *store = txn->store;
-	MDB_val key = { 3, (void *)(uintptr_t) "run" }, value = { 0 };
+	MDB_val key = { 3, (void *)(uintptr_t)"run" }, value = { 0 };
 	MDB_dbi table = store->env.tables[STORE_META];
 	MDB_envinfo info;
 	MDB_stat stat;

@@ -89,7 +89,7 @@ sum_table(MDB_txn *txn, const struct store_env *env, enum store_table table,
 static enum err
 env_stamp(MDB_txn *txn, const struct store_env *env, struct diag *diag)
 {
-	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
+	MDB_val key = { 5, (void *)(uintptr_t)"stamp" }, value;
 	struct store_stamp stamp = { 0 };
 	int rc = mdb_get(txn, env->tables[STORE_META], &key, &value);
 
@@ -393,7 +393,7 @@ txn_commit_lmdb(struct store_txn *txn)
 static enum err
 txn_begin(struct store *store, bool write, struct store_txn **ret_txn, struct diag *diag)
 {
-	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
+	MDB_val key = { 5, (void *)(uintptr_t)"stamp" }, value;
 	struct store_txn *txn = mem_zalloc(sizeof(*txn));
 	enum err e;
 	int rc;

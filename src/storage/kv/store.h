@@ -152,7 +152,8 @@ uint64_t store_row_size(size_t key_len, size_t value_len);
 /* Transactions */
 
 /* Begins a write transaction, which this thread must also end. */
-[[nodiscard]] enum err store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag);
+[[nodiscard]] enum err store_begin(struct store *store, struct store_txn **ret_txn,
+    struct diag *diag);
 /* Commits the writes with `index` and `term`, and frees the transaction even on
  * failure. New views see the commit at once, but a power failure can undo it as
  * a whole until store_sync() or the next commit. */
@@ -162,7 +163,8 @@ uint64_t store_row_size(size_t key_len, size_t value_len);
 [[nodiscard]] enum err store_sync(struct store *store, struct diag *diag);
 /* Opens a read view, waiting during a restore. Returns ERR_BUSY if
  * STORE_VIEWS_MAX are open. */
-[[nodiscard]] enum err store_view(struct store *store, struct store_txn **ret_view, struct diag *diag);
+[[nodiscard]] enum err store_view(struct store *store, struct store_txn **ret_view,
+    struct diag *diag);
 /* Aborts a write transaction or closes a view. Accepts NULL. */
 void store_abort(struct store_txn *txn);
 
@@ -185,8 +187,8 @@ void store_state_hash(const struct store_txn *txn, unsigned char out[SHA256_SIZE
 [[nodiscard]] enum err store_delete(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct diag *diag);
 /* Gets the number of rows in a table. */
-[[nodiscard]] enum err store_count(struct store_txn *txn, enum store_table table, uint64_t *ret_rows,
-    struct diag *diag);
+[[nodiscard]] enum err store_count(struct store_txn *txn, enum store_table table,
+    uint64_t *ret_rows, struct diag *diag);
 
 /* Cursors */
 

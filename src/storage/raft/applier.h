@@ -38,7 +38,8 @@ struct applier_view *applier_view(struct applier *applier);
 
 /* Waits for the view to open and appends its dump. Call once per view, on any
  * thread. */
-[[nodiscard]] enum err applier_dump(struct applier_view *view, struct buf *bytes, struct diag *diag);
+[[nodiscard]] enum err applier_dump(struct applier_view *view, struct buf *bytes,
+    struct diag *diag);
 /* Frees the view, closing it if it was not dumped. Accepts NULL. */
 void applier_view_free(struct applier_view *view);
 

@@ -228,14 +228,14 @@ typedef void cluster_changed_fn(enum err e, void *data);
 [[nodiscard]] enum err cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
     cluster_changed_fn *done, void *data, struct diag *diag);
 /* Removes another member. To remove the leader, transfer leadership first. */
-[[nodiscard]] enum err cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
-    void *data, struct diag *diag);
+[[nodiscard]] enum err cluster_remove(struct cluster *cluster, uint64_t id,
+    cluster_changed_fn *done, void *data, struct diag *diag);
 /* Returns the seconds since this process last transferred leadership, or -1 if never. */
 int64_t cluster_transferred_s(const struct cluster *cluster);
 /* Transfers leadership to `id`, or to the best candidate if it is 0. `done`
  * gets ERR_TIMEOUT if no other member takes over. It works while this member's disk is stalled. */
-[[nodiscard]] enum err cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
-    void *data, struct diag *diag);
+[[nodiscard]] enum err cluster_transfer(struct cluster *cluster, uint64_t id,
+    cluster_changed_fn *done, void *data, struct diag *diag);
 /* Like cluster_force_recovery(), for a running member, which must then be restarted. */
 [[nodiscard]] enum err cluster_force_recovery_online(struct cluster *cluster, struct diag *diag);
 
@@ -300,8 +300,8 @@ int64_t cluster_staleness_ms(struct cluster *cluster);
 /* Validates the addresses and the directory's identity as cluster_init() and
  * cluster_start() do, without locking or writing. The directory may be NULL or
  * uninitialized. Stores the address that the member would listen on. */
-[[nodiscard]] enum err cluster_check_options(const struct cluster_options *options, const char *name,
-    struct net_address *ret_listen, struct diag *diag);
+[[nodiscard]] enum err cluster_check_options(const struct cluster_options *options,
+    const char *name, struct net_address *ret_listen, struct diag *diag);
 
 /* Returns ERR_UNSUPPORTED if the loaded libraft reports another release than the one whose
  * private state this program reads. */

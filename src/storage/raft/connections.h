@@ -79,8 +79,8 @@ int peers_send(struct peers *peers, struct raft_io_send *req, const struct raft_
 void peers_run_callbacks(struct peers *peers);
 
 /* Sends a request to a peer, as described for cluster_request(). */
-[[nodiscard]] enum err peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
-    unsigned timeout_ms, cluster_response_fn *done, void *data);
+[[nodiscard]] enum err peers_request(struct peers *peers, uint64_t to, const void *bytes,
+    size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data);
 /* Fails the requests to a peer with ERR_TIMEOUT, if it has sent nothing for `silence_ms`. */
 void peers_expire_if_silent(struct peers *peers, uint64_t id, unsigned silence_ms);
 /* Gets the first status that each peer sent to this process, and returns their

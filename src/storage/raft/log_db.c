@@ -606,7 +606,7 @@ reader_join_parts(struct row_reader *reader, raft_index index, struct buf *value
 {
 	buf_clear(value);
 	for (uint32_t part = 0;
-	     key_equals(reader->key, index, part) && reader->value.mv_size <= PART_BYTES; part++) {
+	    key_equals(reader->key, index, part) && reader->value.mv_size <= PART_BYTES; part++) {
 		buf_add_str(value, val_to_str(reader->value));
 		reader_advance(reader);
 	}

@@ -290,9 +290,9 @@ member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX])
 	snprintf(path, sizeof(path), "%s/members", dir);
 	if (file_read(path, CHECKSUM_FILE_MAX, &buf, NULL) == OK && checksum_file_verify(&buf))
 		for (text = buf_cstr(&buf); n < CLUSTER_MEMBERS_MAX &&
-		     sscanf(text, "member %" SCNu64 " %127s %n", &out[n].id, out[n].address,
-			 &end) == 2;
-		     text += end)
+		    sscanf(text, "member %" SCNu64 " %127s %n", &out[n].id, out[n].address, &end) ==
+			2;
+		    text += end)
 			n++;
 	buf_fini(&buf);
 	return n;

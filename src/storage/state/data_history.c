@@ -42,8 +42,8 @@ data_versions_read(struct value row, struct data_version ret[DATA_VERSIONS_MAX])
 
 	data_history_read(row, &history);
 	for (; history.versions.tag == VALUE_ARRAY && n < history.versions.len &&
-	     n < DATA_VERSIONS_MAX;
-	     n++)
+	    n < DATA_VERSIONS_MAX;
+	    n++)
 		data_version_read(history.versions.items[n], &ret[n]);
 	return n;
 }
@@ -500,8 +500,8 @@ bundle_is_held(struct state_view *view, const struct row_document *source, struc
 
 	held_change_read(source->held, &held);
 	key = key_from_version(SCOPE_OF(*source), held.version);
-	(void)state_get_in_scope(view, STATE_TABLE_ACTIVE, SCOPE_OF(*source), STR(""),
-	    arena, &row, NULL);
+	(void)state_get_in_scope(view, STATE_TABLE_ACTIVE, SCOPE_OF(*source), STR(""), arena, &row,
+	    NULL);
 	row_active_read(row, &active);
 	return active.activation < held.revision && active.rollout.version < held.version &&
 	    row_get(view->txn, STORE_VERSION, &key, arena, &row, NULL) == OK;

@@ -69,5 +69,5 @@ struct str data_fetched_sha256(const struct row_document *document);
 
 /* Gets the history row of a document. It is empty before a source has
  * delivered. Returns ERR_NOTFOUND if the path is unknown. */
-[[nodiscard]] enum err state_data_history(struct state_view *view, struct scope scope, struct str path,
-    struct arena *arena, struct value *ret, struct diag *diag);
+[[nodiscard]] enum err state_data_history(struct state_view *view, struct scope scope,
+    struct str path, struct arena *arena, struct value *ret, struct diag *diag);

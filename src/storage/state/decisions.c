@@ -429,8 +429,8 @@ trim_decisions(struct apply *a)
 		(n[COUNTER_DECISION_BYTES] > bytes_max && n[COUNTER_DECISIONS] > 0)))
 		e = evict_oldest_decision(a);
 	for (int i = 0; e == OK && i < STATE_DROP_ROWS && quota_is_critical(a) &&
-	     n[COUNTER_DECISIONS] > STATE_HISTORY_MIN;
-	     i++)
+	    n[COUNTER_DECISIONS] > STATE_HISTORY_MIN;
+	    i++)
 		e = evict_oldest_decision(a);
 	return e;
 }

@@ -60,7 +60,8 @@ struct counters {
 };
 
 /* Reads the counters, or their initial values in an empty state. */
-[[nodiscard]] enum err counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag);
+[[nodiscard]] enum err counters_read(struct store_txn *txn, struct counters *ret,
+    struct diag *diag);
 
 /* Writes the counters. */
 [[nodiscard]] enum err counters_write(struct store_txn *txn, const struct counters *counters,
@@ -232,8 +233,8 @@ struct args_push_bundle;
     const struct args_push_bundle *push, struct row_document *ret);
 /* Records a delivery in that row, and clears its error. If the push has a `review`, it marks
  * `version` as held. */
-[[nodiscard]] enum err bundle_source_record_delivery(struct apply *a, const struct row_document *row,
-    const struct args_push_bundle *push, uint64_t version);
+[[nodiscard]] enum err bundle_source_record_delivery(struct apply *a,
+    const struct row_document *row, const struct args_push_bundle *push, uint64_t version);
 /* Returns ERR_REFUSED if the region or one of its namespaces polls a source. */
 [[nodiscard]] enum err bundle_source_check_absent(struct apply *a, struct str region);
 /* Deletes the scope's bundle source and the record of its last delivery, if any. */
@@ -259,8 +260,9 @@ struct agent_row {
 };
 /* Searches STORE_AGENT or STORE_TOKEN, and always fills `found`. An empty `region`
  * matches all. Returns ERR_NOTFOUND, or ERR_CONFLICT if several rows match. */
-[[nodiscard]] enum err agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
-    struct str id, struct arena *arena, struct agent_row *found, struct diag *diag);
+[[nodiscard]] enum err agent_row_find(struct store_txn *txn, enum store_table table,
+    struct str region, struct str id, struct arena *arena, struct agent_row *found,
+    struct diag *diag);
 /* Returns true if space is so low that history rows are evicted early. */
 bool quota_is_critical(const struct apply *a);
 
@@ -447,7 +449,8 @@ struct backup { /* a parsed backup */
 /* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);
 /* Restores a target or circuit from its backup row, at the entry's revision. */
-[[nodiscard]] enum err object_restore(struct apply *a, enum row_object kind, struct value backup_row);
+[[nodiscard]] enum err object_restore(struct apply *a, enum row_object kind,
+    struct value backup_row);
 
 /* Deduplication and audit log */
 

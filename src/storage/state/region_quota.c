@@ -187,8 +187,8 @@ namespace_share(uint64_t region_share, uint64_t used, uint64_t own)
 static void
 note_full_namespace(const struct check *c)
 {
-	(void)snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space),
-	    STR_FMT "/" STR_FMT, STR_ARG(c->region), STR_ARG(c->space));
+	(void)snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space), STR_FMT "/" STR_FMT,
+	    STR_ARG(c->region), STR_ARG(c->space));
 }
 
 /* Sums the reservations within a scope. Only the rows of `resource` count, which may be NULL. */
@@ -416,10 +416,8 @@ check_upload(const struct check *c, const struct state_command *command,
 	*upload = (struct pending_upload){ .size = command->upload_size,
 		.started_ns = clock_mono_ns() };
 	(void)snprintf(upload->space, sizeof(upload->space), STR_FMT, STR_ARG(c->space));
-	(void)snprintf(upload->region, sizeof(upload->region), STR_FMT,
-	    STR_ARG(c->region));
-	(void)snprintf(upload->sha256, sizeof(upload->sha256), STR_FMT,
-	    STR_ARG(args.sha256));
+	(void)snprintf(upload->region, sizeof(upload->region), STR_FMT, STR_ARG(c->region));
+	(void)snprintf(upload->sha256, sizeof(upload->sha256), STR_FMT, STR_ARG(args.sha256));
 	if (c->space.len != 0) /* It adds nothing, and only marks the first chunk as in flight. */
 		reserve(c, (struct quota_reservation){ .table = STATE_TABLE_VERSION }, reservation);
 	return OK;

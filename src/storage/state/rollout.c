@@ -178,9 +178,9 @@ rollout_put(struct apply *a, const struct row_active *active, struct value rollo
 	row_rollout_read(rollout, &row);
 	omitted = ROW_WRITE(a->arena, rollout_comparison,
 	    .summary = value_string_c("the evidence was too large to keep"));
-	for (uint32_t i = 0; e == ERR_LIMIT && row.completed_steps.tag == VALUE_ARRAY &&
-	     i < row.completed_steps.len;
-	     i++) {
+	for (uint32_t i = 0;
+	    e == ERR_LIMIT && row.completed_steps.tag == VALUE_ARRAY && i < row.completed_steps.len;
+	    i++) {
 		struct value *steps = arena_memdup(a->arena, row.completed_steps.items,
 		    row.completed_steps.len * sizeof(*steps));
 
@@ -259,7 +259,7 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 	VEC(struct value) steps = { 0 };
 
 	for (uint32_t i = 0;
-	     current->completed_steps.tag == VALUE_ARRAY && i < current->completed_steps.len; i++)
+	    current->completed_steps.tag == VALUE_ARRAY && i < current->completed_steps.len; i++)
 		avec_push(a->arena, &steps, current->completed_steps.items[i]);
 	avec_push(a->arena, &steps,
 	    ROW_WRITE(a->arena, rollout_step,

@@ -91,7 +91,7 @@ scope_cursor_init(struct scope_cursor *cursor, struct store_txn *txn, enum store
 	if (own == LEVEL_GLOBAL && scan != SCAN_OWN)
 		return; /* The empty prefix selects all rows. */
 	for (enum scope_level level = LEVEL_GLOBAL; scan == SCAN_OVERLAPPING && level > own;
-	     level--)
+	    level--)
 		cursor->prefixes[n++] = key_from_scope(scope_outer(scope, level));
 	cursor->prefixes[n++] = key_from_scope(scope);
 	if (own == LEVEL_REGION && scan != SCAN_OWN)

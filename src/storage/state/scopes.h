@@ -73,8 +73,8 @@ const struct scope_limits *scope_limits(struct scope scope);
     struct scope scope, uint64_t *ret, struct diag *diag);
 
 /* Returns ERR_LIMIT if the quota is reached, or if that count is `max`. `label` names the rows. */
-[[nodiscard]] enum err scope_check_insert(struct apply *a, enum store_table table, struct scope scope,
-    uint64_t max, const char *label);
+[[nodiscard]] enum err scope_check_insert(struct apply *a, enum store_table table,
+    struct scope scope, uint64_t max, const char *label);
 
 /* Namespaces and version numbers */
 

@@ -140,7 +140,8 @@ struct state_key {
 
 /* Parses REGION/NAMESPACE/KIND/NAME. Each part has 1 to 63 letters, digits,
  * `-`, `_` or `.`. Returns ERR_INVAL, naming the invalid part. */
-[[nodiscard]] enum err state_key_parse(struct str text, struct state_key *ret_key, struct diag *diag);
+[[nodiscard]] enum err state_key_parse(struct str text, struct state_key *ret_key,
+    struct diag *diag);
 /* Parses a key and checks that its kind is "circuit" exactly if `kind` is
  * ROW_CIRCUIT. */
 [[nodiscard]] enum err state_object_key(struct str text, enum row_object kind,
@@ -410,8 +411,8 @@ enum state_table {
     struct scope scope, struct str name, struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Gets a stored bundle version, or returns ERR_NOTFOUND. */
-[[nodiscard]] enum err state_get_version(struct state_view *view, struct scope scope, uint64_t version,
-    struct arena *arena, struct row_version *ret, struct diag *diag);
+[[nodiscard]] enum err state_get_version(struct state_view *view, struct scope scope,
+    uint64_t version, struct arena *arena, struct row_version *ret, struct diag *diag);
 
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */
@@ -421,8 +422,8 @@ enum state_table {
 /* Finds the one target or circuit that matches `pattern`, in which region,
  * namespace and kind may be "*". Returns ERR_NOTFOUND with a suggestion, or
  * ERR_CONFLICT if several match. */
-[[nodiscard]] enum err state_find(struct state_view *view, enum state_table table, struct str pattern,
-    struct arena *arena, struct str *ret_key, struct diag *diag);
+[[nodiscard]] enum err state_find(struct state_view *view, enum state_table table,
+    struct str pattern, struct arena *arena, struct str *ret_key, struct diag *diag);
 
 /* One page of query results. */
 struct state_page {
@@ -474,20 +475,20 @@ struct state_decision_query {
 
 /* Lists, in `arena`, the active bundles and the documents of all scopes that overlap `scope`. The
  * view's access has no effect. */
-[[nodiscard]] enum err state_catalog(struct state_view *view, struct scope scope, struct arena *arena,
-    struct catalog *ret, struct diag *diag);
+[[nodiscard]] enum err state_catalog(struct state_view *view, struct scope scope,
+    struct arena *arena, struct catalog *ret, struct diag *diag);
 /* Appends up to `max` bytes of a stored bundle or document from `offset`, and
  * stores its total size. Returns ERR_NOTFOUND for an unknown blob or an offset
  * past its end. */
-[[nodiscard]] enum err state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
-    size_t max, struct buf *out, uint64_t *ret_size, struct diag *diag);
+[[nodiscard]] enum err state_bundle_read(struct state_view *view, struct str sha256,
+    uint64_t offset, size_t max, struct buf *out, uint64_t *ret_size, struct diag *diag);
 /* Appends the JSON of a STATE_TABLE_DATA row. Returns ERR_NOTFOUND if it has
  * not been fetched yet. */
 [[nodiscard]] enum err state_data_read(struct state_view *view, struct value row, struct buf *out,
     struct diag *diag);
 /* Lists the names of the regions that have a stream, excluding "*". */
-[[nodiscard]] enum err state_regions(struct state_view *view, struct arena *arena, struct value *ret,
-    struct diag *diag);
+[[nodiscard]] enum err state_regions(struct state_view *view, struct arena *arena,
+    struct value *ret, struct diag *diag);
 
 /* Access control */
 
@@ -498,8 +499,8 @@ struct state_access {
 };
 
 /* Adds the bindings of the user or group `name`, allocated in `arena`. */
-[[nodiscard]] enum err state_access_add(struct state_view *view, struct str name, struct arena *arena,
-    struct state_access *access, struct diag *diag);
+[[nodiscard]] enum err state_access_add(struct state_view *view, struct str name,
+    struct arena *arena, struct state_access *access, struct diag *diag);
 
 /* Returns the highest enum row_role that covers a namespace, or STATE_NO_ROLE.
  * An empty `space` stands for the whole region. Only global bindings cover the
@@ -534,8 +535,9 @@ void state_view_ignore_stops(struct state_view *view);
  * stack, or the top of the stack if `wanted` is 0. The version is not `known` if the scope would
  * return to having no bundle. Returns ERR_NOTFOUND if there is no such version, and
  * ERR_REFUSED for any other. */
-[[nodiscard]] enum err state_rollback_version(struct state_view *view, const struct row_active *active,
-    uint64_t wanted, struct arena *arena, struct row_version *ret, struct diag *diag);
+[[nodiscard]] enum err state_rollback_version(struct state_view *view,
+    const struct row_active *active, uint64_t wanted, struct arena *arena, struct row_version *ret,
+    struct diag *diag);
 
 /* Returns true if the client's command `seq` was applied, so that proposing it
  * again cannot change anything. */
@@ -618,8 +620,9 @@ struct state_change_query {
  * [{revision, region, kind, key, value}] with current values (null if deleted).
  * The next call continues from `ret_revision`. Returns ERR_NOTFOUND if the
  * range was compacted. */
-[[nodiscard]] enum err state_changes(struct state_view *view, const struct state_change_query *query,
-    struct arena *arena, struct value *ret, uint64_t *ret_revision, struct diag *diag);
+[[nodiscard]] enum err state_changes(struct state_view *view,
+    const struct state_change_query *query, struct arena *arena, struct value *ret,
+    uint64_t *ret_revision, struct diag *diag);
 
 /* Backups */
 
@@ -636,8 +639,8 @@ struct state_backup { /* summary of a written backup */
 };
 /* Streams a backup of the view to `sink`, stopping at the sink's first error.
  * `cluster` is this cluster's id. */
-[[nodiscard]] enum err state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
-    void *data, struct state_backup *ret, struct diag *diag);
+[[nodiscard]] enum err state_backup(struct state_view *view, struct str cluster,
+    state_sink_fn *sink, void *data, struct state_backup *ret, struct diag *diag);
 /* Verifies that a backup could be restored into an empty state. Returns ERR_INVAL or ERR_VERSION.
  * Also looks for the format that it needs, like format_scan(), even if it fails afterward. */
 [[nodiscard]] enum err state_verify_backup(struct str file, struct format_addition *need,

@@ -46,7 +46,8 @@ struct yaml_reader {
 
 /* Reads the first document, or leaves `*ret` unchanged if there is none.
  * Returns ERR_SYNTAX or ERR_LIMIT. */
-[[nodiscard]] enum err yaml_read_text(struct yaml_reader *r, struct str text, union yaml_result *ret);
+[[nodiscard]] enum err yaml_read_text(struct yaml_reader *r, struct str text,
+    union yaml_result *ret);
 
 /* Advances to the next event, or returns ERR_SYNTAX. */
 [[nodiscard]] enum err yaml_next(struct yaml_reader *r);

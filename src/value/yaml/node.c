@@ -184,8 +184,8 @@ yaml_row(struct str text, const struct str path[], size_t n)
 			row = node->line;
 		node = NULL;
 		for (size_t k = 0; i < n && k + 1 < mapping->n &&
-		     mapping->kind == YAML_KIND_MAPPING && node == NULL;
-		     k += 2)
+		    mapping->kind == YAML_KIND_MAPPING && node == NULL;
+		    k += 2)
 			if (str_eq(mapping->items[k]->text, path[i])) {
 				row = mapping->items[k]->line;
 				node = mapping->items[k + 1];

@@ -31,5 +31,5 @@ bool yaml_node_report_duplicates(const struct yaml_node *mapping, struct buf *er
  * "invalid map key type(s): a/b"; in deeper ones it becomes a string. Duplicate
  * keys are appended to `errors`. Returns ERR_SYNTAX with `*ret_error` in
  * `arena`. */
-[[nodiscard]] enum err yaml_node_value(struct arena *arena, const struct yaml_node *node, bool typed,
-    struct value *ret, struct buf *errors, const char **ret_error);
+[[nodiscard]] enum err yaml_node_value(struct arena *arena, const struct yaml_node *node,
+    bool typed, struct value *ret, struct buf *errors, const char **ret_error);

@@ -241,8 +241,7 @@ main(int argc, char **argv)
 	gen.fleet = window_store_new();
 	gen.keys = mem_calloc(gen.n, sizeof(*gen.keys));
 	for (size_t i = 0; i < gen.n; i++)
-		(void)snprintf(gen.keys[i], sizeof(gen.keys[i]), "eu/past/deployment/t-%zu",
-		    i);
+		(void)snprintf(gen.keys[i], sizeof(gen.keys[i]), "eu/past/deployment/t-%zu", i);
 	rng_seed(&gen.rng, 1);
 	e = generate(&gen, (int64_t)(days * DAY_MINUTES), &diag);
 	if (e != OK)

@@ -204,7 +204,7 @@ main(int argc, char **argv)
 		return 2;
 	}
 	for (char *port = strtok(argv[1], ","); ok && port != NULL && n < PORTS_MAX;
-	     port = strtok(NULL, ",")) {
+	    port = strtok(NULL, ",")) {
 		benches[n] = bench_new(argv + 2, argv[6]);
 		ok = connect_all(benches[n++], port);
 	}

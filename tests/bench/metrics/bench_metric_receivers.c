@@ -90,8 +90,8 @@ put_labels(struct buf *series, bool is_otlp, unsigned i)
 static const char *
 metric_name(unsigned i, char text[64])
 {
-	(void)snprintf(text, 64,
-	    i % 10 == 0 ? "http_requests_total" : "some_other_metric_%u_total", i % 100);
+	(void)snprintf(text, 64, i % 10 == 0 ? "http_requests_total" : "some_other_metric_%u_total",
+	    i % 100);
 	return text;
 }
 

@@ -269,7 +269,7 @@ run_period(struct player *p, struct value period, void (*end_slot)(struct player
 
 	p->start_s = p->fleet.now_s;
 	for (int64_t at_s = 0; at_s < seconds && p->rollout.verdict == ROW_VERDICT_PENDING;
-	     at_s++) {
+	    at_s++) {
 		set_conditions(&p->fleet, period, (double)at_s);
 		fleet_serve(&p->fleet);
 		run_tick(p, ROW_CIRCUIT, TICK_CIRCUIT_S);

@@ -267,7 +267,7 @@ client_applied(struct node *node, uint64_t index)
 	bool acknowledged = false;
 
 	for (struct inflight_proposal *inflight = node->inflight, *next; inflight != NULL;
-	     inflight = next) {
+	    inflight = next) {
 		next = inflight->next;
 		if (!inflight->committed || inflight->index != index)
 			continue;

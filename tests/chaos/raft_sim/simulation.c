@@ -179,8 +179,8 @@ run_phases(struct sim *sim)
 			break;
 		sim_trace(sim, "fault phase");
 		fault_enable(sim);
-		(void)run_until(sim,
-		    sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS), NULL, 0);
+		(void)run_until(sim, sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS),
+		    NULL, 0);
 	}
 	if (sim->failed)
 		return;

@@ -176,8 +176,7 @@ optimize(struct value data, const struct rego_options *options, struct arena *ar
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 
-	(void)tool_optimize(arena, driver.sources, driver.n_sources, &wanted, &errors,
-	    &diag);
+	(void)tool_optimize(arena, driver.sources, driver.n_sources, &wanted, &errors, &diag);
 }
 
 static enum err

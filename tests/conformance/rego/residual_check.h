@@ -63,8 +63,8 @@ residual_add_unknowns(struct residual_check *t, const char *root, struct value d
     size_t step, const char **refs, size_t *n)
 {
 	for (size_t i = 0;
-	     document.tag == VALUE_OBJECT && i < document.len && *n < RESIDUAL_UNKNOWNS_MAX;
-	     i += step) {
+	    document.tag == VALUE_OBJECT && i < document.len && *n < RESIDUAL_UNKNOWNS_MAX;
+	    i += step) {
 		struct value key = document.pairs[i].key;
 		struct buf ref = { 0 };
 		uint64_t number;

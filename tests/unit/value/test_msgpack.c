@@ -148,7 +148,7 @@ make_with_length(struct arena *arena, enum value_tag tag, size_t n)
 
 TEST(lengths_use_shortest_prefix)
 {
-/* clang-format off */
+	/* clang-format off */
 #define HEAD(text) { text, sizeof(text) - 1 }
 	/* clang-format on */
 	static const struct {
@@ -339,14 +339,19 @@ TEST(native_floats_and_uint64_are_decoded)
 TEST(malformed_input_is_rejected)
 {
 	static const struct str cases[] = {
-		{ "", 0 }, { "\x92\x01", 2 }, /* truncated */
+		{ "", 0 },
+		{ "\x92\x01", 2 }, /* truncated */
 		{ "\x01\x01", 2 }, /* trailing value */
 		{ "\xdd\xff\xff\xff\xff", 5 }, /* counts beyond the input */
-		{ "\xdf\x7f\xff\xff\xff\x01\x01", 7 }, { "\xdb\xff\xff\xff\xff", 5 },
-		{ "\xc9\xff\xff\xff\xff\x01", 6 }, { "\xc9\xff\xff\xff\xfe\x01", 6 },
-		{ "\xc7\x00\x01", 3 }, { "\xc7\x00\x02", 3 }, /* empty extensions */
+		{ "\xdf\x7f\xff\xff\xff\x01\x01", 7 },
+		{ "\xdb\xff\xff\xff\xff", 5 },
+		{ "\xc9\xff\xff\xff\xff\x01", 6 },
+		{ "\xc9\xff\xff\xff\xfe\x01", 6 },
+		{ "\xc7\x00\x01", 3 },
+		{ "\xc7\x00\x02", 3 }, /* empty extensions */
 		{ "\xa2\xff\xfe", 3 }, /* not UTF-8 */
-		{ "\xc1", 1 }, { "\xc4\x00", 2 }, /* reserved byte, bin */
+		{ "\xc1", 1 },
+		{ "\xc4\x00", 2 }, /* reserved byte, bin */
 		{ "\xcb\x7f\xf0\0\0\0\0\0\0", 9 }, /* infinity */
 		{ "\xca\x7f\xc0\0\0", 5 }, /* NaN */
 		{ "\x82\x01\x01\x01\x02", 5 }, /* duplicate key */

@@ -567,8 +567,7 @@ begin_pool(struct fixture *fixture, unsigned n)
 	    "printf '{\"replicas\":%s}' $(cat $0/pool)");
 	fixture->config.observe_ms = 100;
 	fixture_close(fixture);
-	(void)file_write_atomic(arena_printf(fixture->arena, "%s/pool",
-					    fixture->config.data_dir),
+	(void)file_write_atomic(arena_printf(fixture->arena, "%s/pool", fixture->config.data_dir),
 	    n == 7 ? "7" : "2", 1, NULL);
 	fixture_open(fixture);
 }

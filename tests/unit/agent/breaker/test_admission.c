@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #define KEY "eu/shop/circuit/payments"
-#define S(seconds) ((seconds)*NS_PER_S)
+#define S(seconds) ((seconds) * NS_PER_S)
 
 static const char *
 row(struct fixture *fixture, const char *fields)
@@ -105,8 +105,8 @@ TEST(failures_after_an_inferred_probe_count)
 	begin(&fixture, half_open);
 	assert_true(check(&fixture, S(20)).allow);
 	for (int failed = 0; failed <= 1; failed++)
-		(void)admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed,
-		    S(20), S(20), &generation);
+		(void)admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed, S(20),
+		    S(20), &generation);
 	assert_probe_results(&fixture, 0, 1);
 	fixture_stop(&fixture);
 }
@@ -122,11 +122,10 @@ TEST(failed_probe_is_not_reported_before_its_second)
 		buckets_add_rejected(fixture.buckets, STR(KEY), 1, 19);
 		assert_true(check(&fixture, S(20)).allow);
 		if (is_collected)
-			(void)admission_settle_counts(fixture.breakers, STR(KEY), 1, 1,
-			    S(20));
+			(void)admission_settle_counts(fixture.breakers, STR(KEY), 1, 1, S(20));
 		else
-			(void)admission_settle(fixture.breakers, STR(KEY), 3, 1, true,
-			    S(20), &stale);
+			(void)admission_settle(fixture.breakers, STR(KEY), 3, 1, true, S(20),
+			    &stale);
 		admission_report_probes(fixture.breakers, 19);
 		early = buckets_flush(fixture.buckets, fixture.arena, 20);
 		assert_int_equal(early.len, 1);
@@ -348,8 +347,8 @@ TEST(hung_probe_keeps_its_permit)
 				     state_cache_circuit(fixture.breakers->cache, STR(KEY)), S(20)),
 		    !succeeded);
 		/* Any answer ends the hang. */
-		(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1,
-		    true, 0, S(20));
+		(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, true, 0,
+		    S(20));
 		assert_true(check(&fixture, S(20)).allow);
 		fixture_stop(&fixture);
 	}
@@ -397,8 +396,8 @@ TEST(slow_caller_keeps_its_permit_longer)
 
 	begin(&fixture, long_probe_deadline);
 	inflight_begin(fixture.breakers, STR(KEY), 2, circuit_tick(S(1)), 1);
-	(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, false,
-	    S(8), S(9));
+	(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, false, S(8),
+	    S(9));
 	assert_true(check(&fixture, S(10)).allow);
 	assert_false(check(&fixture, S(21)).allow);
 	assert_true(check(&fixture, S(23)).allow);

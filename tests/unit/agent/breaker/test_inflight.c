@@ -8,7 +8,7 @@
 #include "base/limit_events.h"
 
 #define KEY "eu/shop/circuit/payments"
-#define S(seconds) ((int64_t)(seconds)*NS_PER_S)
+#define S(seconds) ((int64_t)(seconds) * NS_PER_S)
 
 enum { BEGIN_S = 1000 };
 
@@ -434,8 +434,8 @@ TEST(lost_outcomes_do_not_hang_when_traffic_pauses)
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 80; s++) {
 		if (s < BEGIN_S + 60) {
 			inflight_begin(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 20);
-			(void)inflight_end_by_duration(fixture.breakers, STR(KEY),
-			    &generation, 19, false, -1, S(s));
+			(void)inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 19,
+			    false, -1, S(s));
 		}
 		slow += close_second(&fixture, s).slow;
 	}

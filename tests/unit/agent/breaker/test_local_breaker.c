@@ -374,7 +374,8 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 		{ "open := false", false, 5 },
 		{ "open if input.metrics.request_rate >= 10", true, 5 }, /* It is undefined. */
 		{ "open := input.metrics.request_rate >= 10", false, 5 },
-		{ "open := \"yes\"", false, 5 }, { "admit := 0.6", false, 5 },
+		{ "open := \"yes\"", false, 5 },
+		{ "admit := 0.6", false, 5 },
 		{ "default open := false\nopen if input.metrics.p99_latency_ms > 500", false, 5 },
 		{ "unrelated := 1", true, 5 }, /* The built-in policy applies. */
 	};
@@ -418,7 +419,7 @@ TEST(trip_for_proxies_does_not_concern_a_process_with_a_breaker)
 	row = state_cache_circuit(fixture.breakers->cache, STR(KEY));
 	assert_false(check(&fixture, NOW_S).allow);
 	assert_true(admission_peek_process(fixture.breakers, STR(KEY), row, NOW_S * NS_PER_S)
-			.allow);
+		.allow);
 	fixture_stop(&fixture);
 }
 
@@ -461,8 +462,8 @@ TEST(probing_continues_after_an_overloaded_or_lost_probe)
 	report(&fixture, 0, 5, NOW_S);
 	local_trip_refresh(fixture.breakers, probe_ns);
 	outcome.generation = check(&fixture, NOW_S + 4).generation;
-	(void)admission_settle(fixture.breakers, STR(KEY), outcome.generation, 1, true,
-	    probe_ns, &outcome.stale);
+	(void)admission_settle(fixture.breakers, STR(KEY), outcome.generation, 1, true, probe_ns,
+	    &outcome.stale);
 	local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, probe_ns);
 	local_trip_commit(fixture.breakers, TRIP_NO_PROCESS, probe_ns);
 	assert_false(check(&fixture, NOW_S + 5).allow);

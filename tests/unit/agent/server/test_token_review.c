@@ -52,8 +52,7 @@ setup(void **state)
 	f = (struct fixture){ .answer = ACCEPT("regent", ACCOUNT) };
 	assert_int_equal(uv_loop_init(&f.loop), 0);
 	assert_int_equal(http_server_new(&f.loop, &config, &f.server, NULL), OK);
-	(void)snprintf(url, sizeof(url), "http://127.0.0.1:%u",
-	    http_server_port(f.server));
+	(void)snprintf(url, sizeof(url), "http://127.0.0.1:%u", http_server_port(f.server));
 	return token_reviewer_new(&f.loop,
 		   &(struct token_reviewer_config){
 		       .client.url = url, .audience = "regent", .on_result = on_result },

@@ -2,7 +2,7 @@
 #include "agent/sync/clock_offset.h"
 #include "unit/harness.h"
 
-#define MS(n) ((int64_t)(n)*NS_PER_MS)
+#define MS(n) ((int64_t)(n) * NS_PER_MS)
 #define WALL MS(1700000000000)
 
 TEST(delay_in_either_direction_is_no_skew)

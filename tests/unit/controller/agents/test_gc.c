@@ -58,8 +58,8 @@ TEST(many_live_agents_do_not_hide_an_expired_one)
 		struct value args = json(m.f, "{\"agent\":\"a%d\",\"region\":\"eu\"}", i);
 
 		does(m.f, STATE_REGISTER_AGENT, args);
-		(void)liveness_touch(m.registry,
-		    str_from_c(arena_printf(m.f->arena, "eu/a%d", i)), 0);
+		(void)liveness_touch(m.registry, str_from_c(arena_printf(m.f->arena, "eu/a%d", i)),
+		    0);
 	}
 	for (int i = 0; i < 7; i++) {
 		fire_timer();

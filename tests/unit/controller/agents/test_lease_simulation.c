@@ -14,7 +14,7 @@ enum {
 	SEEDS = 12,
 	PENDING_MAX = 64,
 };
-#define MS(n) ((int64_t)(n)*NS_PER_MS)
+#define MS(n) ((int64_t)(n) * NS_PER_MS)
 
 struct member { /* a controller */
 	struct lessor lessor;

@@ -279,7 +279,7 @@ TEST(leases_per_agent_are_limited)
 	}
 	assert_int_equal(total, WIRE_LEASES_MAX);
 	assert_true(lessor_target(&w->lessor, w->lessor.epoch, w->rows[w->n_rows - 1].key)
-			->over_limit);
+		->over_limit);
 	claim_id(w, "b", 1);
 	assert_int_equal(grants(w), 11);
 	assert_string_equal(w->grants[0].lessee->agent, "b");

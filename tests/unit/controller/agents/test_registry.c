@@ -5,7 +5,7 @@
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 
-#define S(n) ((int64_t)(n)*NS_PER_S)
+#define S(n) ((int64_t)(n) * NS_PER_S)
 
 struct env {
 	struct arena *arena;

@@ -108,7 +108,7 @@ at(struct value v, const char *path)
 	char *copy = arena_strdup(m.f->arena, path), *rest = NULL;
 
 	for (char *part = strtok_r(copy, "/", &rest); part != NULL;
-	     part = strtok_r(NULL, "/", &rest))
+	    part = strtok_r(NULL, "/", &rest))
 		v = value_get(v,
 		    v.tag == VALUE_ARRAY ? value_int(atoi(part)) : value_string_c(part));
 	return v;

@@ -446,8 +446,7 @@ report_members(struct shared_budgets *s)
 				s->running[i]),
 			    now_ns, any_agent, NULL);
 		}
-		(void)window_store_add(windows_store(m.windows), &report,
-		    s->reported_s + 1);
+		(void)window_store_add(windows_store(m.windows), &report, s->reported_s + 1);
 	}
 }
 

@@ -272,7 +272,8 @@ TEST(ambiguous_name_produces_a_note)
 	static const struct {
 		const char *key, *expected;
 	} rows[] = {
-		{ "eu/a/circuit/db", "" }, { "eu/b/circuit/db2", "" },
+		{ "eu/a/circuit/db", "" },
+		{ "eu/b/circuit/db2", "" },
 		{ "eu/b/circuit/db", "eu/a/circuit/db has the same name" },
 		{ "eu/b/circuit/db", "" }, /* already exists */
 	};

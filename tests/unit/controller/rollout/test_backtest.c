@@ -133,7 +133,7 @@ run_backtest(const char *replicas)
 	push_in("eu", replicas, true);
 	m.replica.revision = status_of(m.f).revision;
 	for (int ms = 0; rollout().step == ROW_STEP_REPLAY && rollout().phase == ROW_IN_PROGRESS;
-	     ms++) {
+	    ms++) {
 		assert_true(ms < WAIT_MS);
 		fire_timer();
 		run_jobs();

@@ -4,7 +4,7 @@
 #include "controller/windows/observed_replicas.h"
 
 #define PAY STR("eu/shop/deployment/pay")
-#define T(s) ((int64_t)(s)*NS_PER_S)
+#define T(s) ((int64_t)(s) * NS_PER_S)
 
 struct env {
 	struct arena *arena;

@@ -9,7 +9,7 @@
 
 enum { AGENTS = 1000, START_S = 1000000 };
 #define KEY STR("eu/shop/circuit/pay")
-#define S(s) ((int64_t)(s)*NS_PER_S)
+#define S(s) ((int64_t)(s) * NS_PER_S)
 
 /* A circuit with a scripted policy. */
 struct bench {

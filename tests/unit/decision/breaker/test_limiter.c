@@ -474,8 +474,8 @@ run_host(const struct host *h)
 		uint32_t limit = limiter_divide(limiter_get(&limiter), h->processes);
 
 		for (; ended < begun &&
-		     (ms >= calls[ended].end_ms || ms >= calls[ended].start_ms + h->timeout_ms);
-		     ended++) {
+		    (ms >= calls[ended].end_ms || ms >= calls[ended].start_ms + h->timeout_ms);
+		    ended++) {
 			in_flight[calls[ended].process]--;
 			limiter_add_ended(&limiter, 1, ms >= calls[ended].end_ms,
 			    ms - calls[ended].start_ms, ms * NS_PER_MS);

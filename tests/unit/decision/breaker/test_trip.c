@@ -2,7 +2,7 @@
 #include "decision/breaker/trip.h"
 #include "unit/harness.h"
 
-#define MS(n) ((int64_t)(n)*NS_PER_MS)
+#define MS(n) ((int64_t)(n) * NS_PER_MS)
 #define RECORD(trip, process, at_ms, ...) \
 	trip_record(trip, process, &(struct trip_calls){ __VA_ARGS__ }, MS(at_ms))
 

@@ -363,8 +363,8 @@ exemption(struct fixture *w)
 	struct value frozen = fixture_get(w->row, "frozen");
 	const char *reason = NULL;
 
-	(void)policy_find_exemption(w->policy,
-	    (enum scope_level)wire_u64_or(frozen, "level", 0), &eval, w->arena, &reason, NULL);
+	(void)policy_find_exemption(w->policy, (enum scope_level)wire_u64_or(frozen, "level", 0),
+	    &eval, w->arena, &reason, NULL);
 	return reason == NULL ? "" : reason;
 }
 

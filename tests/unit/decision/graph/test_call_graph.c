@@ -212,8 +212,8 @@ run_second(struct shop *shop, struct second web, struct second catalog)
 			evaluate(shop, str_from_c(shop->objects[i].key), false);
 		return;
 	}
-	(void)call_graph_begin_surge(shop->graph, str_from_c(shop->objects[WEB].key),
-	    now_ns, &walk);
+	(void)call_graph_begin_surge(shop->graph, str_from_c(shop->objects[WEB].key), now_ns,
+	    &walk);
 	while ((key = call_graph_next_surge(shop->graph, windows, &walk)).len != 0)
 		evaluate(shop, key, true);
 }

@@ -8,7 +8,7 @@
 #include "unit/harness.h"
 
 enum { PERIOD_S = 10, START_S = 1000000 };
-#define S(s) ((int64_t)(s)*NS_PER_S)
+#define S(s) ((int64_t)(s) * NS_PER_S)
 
 /* A target with a scripted policy. */
 struct bench {

@@ -280,7 +280,8 @@ TEST(surge_needs_work)
 		{ ENDED_CALLS, { 1200, 1200, 0, 100 }, 12 }, /* The replicas keep up. */
 		{ ENDED_CALLS, { 1200, 1200, 0, 34 }, 4 }, /* The new calls are instant. */
 		{ ENDED_CALLS, { 1200, 1200 }, 4 }, /* Nothing has a time. */
-		{ IN_FLIGHT, { 1200, 600, 0, 100 }, 12 }, { IN_FLIGHT, { 1200, 1200, 0, 34 }, 4 },
+		{ IN_FLIGHT, { 1200, 600, 0, 100 }, 12 },
+		{ IN_FLIGHT, { 1200, 1200, 0, 34 }, 4 },
 		{ IN_FLIGHT, { 1200, 600, 0, 50 }, 4 }, /* Instant calls wait behind others. */
 		{ COUNTER, { 1200, 600, 0, 100, 600 }, 12 },
 		{ COUNTER, { 1200, 600, 0, 500 }, 12 }, /* They wait inside the replicas. */

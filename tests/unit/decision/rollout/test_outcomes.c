@@ -145,8 +145,8 @@ play(const struct scenario *s, int seed)
 	rng_seed(&r.rng, (uint64_t)seed);
 	fixture_init(&r.w, NULL, NULL, "{}");
 	for (int t = s->past_s ? -s->past_s : -300; r.result.verdict != ROW_VERDICT_FAILED &&
-	     t <= end_s + (s->want == ROW_VERDICT_PASSED && r.result.suspect ? 300 : 0);
-	     t += r.s.tick_s)
+	    t <= end_s + (s->want == ROW_VERDICT_PASSED && r.result.suspect ? 300 : 0);
+	    t += r.s.tick_s)
 		tick(&r, t);
 	ok = r.result.verdict == s->want &&
 	    (s->reason == NULL || strcmp(s->reason, r.result.reason) == 0);

@@ -96,7 +96,7 @@ TEST(period_applies_once_and_without_a_gap)
 
 		/* The last second before each quarter of an hour, and the first one of it. */
 		for (int64_t quarter_s = start_s - DAY_S / 2; quarter_s < end_s + DAY_S / 2;
-		     quarter_s += 900)
+		    quarter_s += 900)
 			for (int64_t at_s = quarter_s - 1; at_s <= quarter_s; at_s++)
 				if (schedule_bounds_at(&schedule, at_s, 0, 20).min !=
 				    (at_s >= start_s && at_s < end_s ? 7 : 0))

@@ -35,11 +35,11 @@ run_and_count(const struct sim_scenario *s, uint64_t seed, const char *rule)
 	struct totals seen = { 0 };
 
 	(void)run_of(s,
-			  (struct sim_run_options){ .seed = seed,
-			      .second = count_second,
-			      .step = count_step,
-			      .ctx = &seen,
-			      .breaker = sim_breaker_find(rule) });
+	    (struct sim_run_options){ .seed = seed,
+		.second = count_second,
+		.step = count_step,
+		.ctx = &seen,
+		.breaker = sim_breaker_find(rule) });
 	return seen;
 }
 

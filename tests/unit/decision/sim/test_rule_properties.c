@@ -117,7 +117,7 @@ for_each_example(void (*check)(struct example *x))
 	const char *seeds = getenv("SEEDS");
 
 	for (unsigned seed = 1; seed <= (seeds != NULL ? strtoul(seeds, NULL, 10) : SEEDS);
-	     seed++) {
+	    seed++) {
 		struct example x = { .arena = arena_new(), .seed = seed };
 
 		rng_seed(&x.rng, seed);

@@ -57,7 +57,7 @@ run(unsigned seconds, unsigned desired)
 		s.most_replicas = MAX(s.most_replicas, last.replicas);
 		s.fewest_ready = MIN(s.fewest_ready, last.ready);
 		for (const struct measured_calls *c = last.measured;
-		     c < last.measured + last.n_measured; c++) {
+		    c < last.measured + last.n_measured; c++) {
 			s.measured += c->n / seconds;
 			s.latency_s += c->n * c->latency_s / seconds;
 		}

@@ -136,8 +136,8 @@ TEST(emulate_counts_as_stating_the_defaults_of_the_hpa)
 		struct fixture w;
 		char data[200];
 
-		(void)snprintf(data, sizeof(data),
-		    "{\"regent\": {\"targets\": {\"*\": {%s}}}}", cases[i].for_all);
+		(void)snprintf(data, sizeof(data), "{\"regent\": {\"targets\": {\"*\": {%s}}}}",
+		    cases[i].for_all);
 		fixture_init(&w, "package other\n", data, cases[i].row);
 		policy_scale_settings(w.policy, value_str(fixture_get(w.row, "key")),
 		    fixture_get(w.row, "spec"), &s);

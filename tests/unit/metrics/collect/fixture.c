@@ -88,8 +88,7 @@ on_metric(void *arg, const char *source, const char *what, double value)
 			break;
 	assert_true(i < RECORDER_METRICS_MAX);
 	recorder->n_metrics = MAX(recorder->n_metrics, i + 1);
-	(void)snprintf(recorder->metrics[i].what, sizeof(recorder->metrics[i].what), "%s",
-	    what);
+	(void)snprintf(recorder->metrics[i].what, sizeof(recorder->metrics[i].what), "%s", what);
 	recorder->metrics[i].value = value;
 }
 

@@ -396,8 +396,8 @@ TEST(outlier_has_bounded_effect_on_percentiles)
 			memset(&honest, 0, sizeof(honest));
 			for (i = 0; i < n; i++)
 				for (k = 0; k < all[i].n && all[i].agent != 0 &&
-				     all[i].at >= NOW - windows[w];
-				     k++)
+				    all[i].at >= NOW - windows[w];
+				    k++)
 					hist_add(&honest, all[i].pairs[k].index,
 					    all[i].pairs[k].count);
 			assert_bounded(&stats->latency, &honest, seed);

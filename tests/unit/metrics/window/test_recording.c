@@ -53,8 +53,7 @@ TEST(replay_returns_the_recorded_results)
 		assert_int_equal(window_store_streak(stores[i], CIRCUIT, 10, NOW), 0);
 		assert_int_equal(window_store_streaks(stores[i], CIRCUIT, 10, NOW, streaks[i], 4),
 		    2);
-		(void)window_store_flow(stores[i], CIRCUIT, 0, NOW - WINDOW_EXACT_S, NOW,
-		    flows[i]);
+		(void)window_store_flow(stores[i], CIRCUIT, 0, NOW - WINDOW_EXACT_S, NOW, flows[i]);
 		if (i == 0)
 			stores[1] = window_store_from_recording(arena,
 			    round_trip(arena, window_store_record_end(stores[0])));

@@ -126,10 +126,14 @@ TEST(url_with_denied_address_is_rejected)
 		const char *url;
 		enum err e;
 	} cases[] = {
-		{ "http://127.0.0.1/", ERR_DENIED }, { "http://user@127.0.0.1:80/x", ERR_DENIED },
-		{ "http://localhost:1/", ERR_DENIED }, { "http://2130706433/", ERR_DENIED },
-		{ "http://0x7f.1/", ERR_DENIED }, { "https://[::1]/", ERR_DENIED },
-		{ "https://[fe80::1]/", ERR_DENIED }, { "http://10.77.0.1/", OK },
+		{ "http://127.0.0.1/", ERR_DENIED },
+		{ "http://user@127.0.0.1:80/x", ERR_DENIED },
+		{ "http://localhost:1/", ERR_DENIED },
+		{ "http://2130706433/", ERR_DENIED },
+		{ "http://0x7f.1/", ERR_DENIED },
+		{ "https://[::1]/", ERR_DENIED },
+		{ "https://[fe80::1]/", ERR_DENIED },
+		{ "http://10.77.0.1/", OK },
 		{ "http://example.com/", OK }, /* checked after DNS resolution */
 	};
 	const struct egress_allowlist reach = { .n = 0 };

@@ -463,8 +463,7 @@ TEST(unix_socket_serves_requests)
 	char address[64];
 	char *response;
 
-	(void)snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
-	    (int)getpid());
+	(void)snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d", (int)getpid());
 	response = exchange(address, STR("GET /v1/things/x" HEAD "\r\n"));
 	assert_non_null(strstr(response, "[x]"));
 	assert_int_not_equal(access(address + 5, F_OK), 0);
@@ -513,8 +512,7 @@ TEST(unix_socket_does_not_replace_used_path)
 	struct stat st;
 	uv_loop_t loop;
 
-	(void)snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
-	    (int)getpid());
+	(void)snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d", (int)getpid());
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(file_write_atomic(path, "x", 1, NULL), OK);
 	assert_int_equal(serve_at(address, 0, &server, &loop), ERR_EXISTS);

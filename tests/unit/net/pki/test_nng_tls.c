@@ -51,7 +51,7 @@ arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 	assert_int_equal(nng_socket_set_ms(push, NNG_OPT_SENDTIMEO, ms), 0);
 	assert_int_equal(nng_socket_set_ms(pull, NNG_OPT_RECVTIMEO, ms), 0);
 	assert_int_equal(nng_dialer_start(to, NNG_FLAG_NONBLOCK), 0);
-	status = nng_send(push, (void *)(uintptr_t) "hello", 5, 0);
+	status = nng_send(push, (void *)(uintptr_t)"hello", 5, 0);
 	if (status == 0)
 		status = nng_recv(pull, message, &len, 0);
 	nng_close(push);

@@ -100,7 +100,7 @@ __wrap_clock_thread_ns(void)
 
 #define RUN_UNTIL(condition) \
 	for (int64_t end_ns_ = __real_clock_mono_ns() + WAIT_S * NS_PER_S; !(condition); \
-	     uv_run(&w.loop, UV_RUN_ONCE)) \
+	    uv_run(&w.loop, UV_RUN_ONCE)) \
 	assert_true(__real_clock_mono_ns() < end_ns_)
 
 /* Gives something that must not happen the time to happen. */

@@ -32,8 +32,7 @@ collect(void *owner, const struct http_request *request, struct http_response *r
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
 
-	(void)snprintf(f->token, sizeof(f->token), "%s",
-	    http_header(request, "Authorization"));
+	(void)snprintf(f->token, sizeof(f->token), "%s", http_header(request, "Authorization"));
 	if (f->n_failures > 0) {
 		f->n_failures--;
 		response->status = 503;

@@ -92,10 +92,13 @@ TEST(data_only_expressions_are_folded)
 TEST(varying_expressions_are_kept)
 {
 	static const char *const rules[] = {
-		"p := time.now_ns()", "p if input.x",
+		"p := time.now_ns()",
+		"p if input.x",
 		"p if data.late.x", /* Missing data may be loaded later. */
-		"a := data.l\np if a == 1 with data.l as 1", "p if count([1]) == 3 with count as 3",
-		"default p := 1", "p := 1 if data.l == 2 else := 2",
+		"a := data.l\np if a == 1 with data.l as 1",
+		"p if count([1]) == 3 with count as 3",
+		"default p := 1",
+		"p := 1 if data.l == 2 else := 2",
 		"p contains 1 if data.l == 7", /* Removing it would make p undefined. */
 	};
 	struct fixture *f = *state;

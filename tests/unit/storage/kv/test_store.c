@@ -238,8 +238,7 @@ rewrite_rows(struct store *store, struct rng *rng, uint64_t index)
 	assert_int_equal(store_begin(store, &txn, NULL), OK);
 	for (uint64_t n = 1 + rng_below(rng, 60); n > 0; n--) {
 		(void)snprintf(key, sizeof(key), "%d", (int)rng_below(rng, 200));
-		(void)snprintf(value, sizeof(value), "%0*d", (int)rng_below(rng, 500),
-		    (int)index);
+		(void)snprintf(value, sizeof(value), "%0*d", (int)rng_below(rng, 500), (int)index);
 		put(txn, STORE_TARGET, key, value);
 	}
 	assert_int_equal(store_commit(txn, index, 1, NULL), OK);

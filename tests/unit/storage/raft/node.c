@@ -378,8 +378,8 @@ give_way_if_behind(void)
 	cluster_status(node.cluster, &status);
 	for (size_t i = 1; i < status.n_members; i++)
 		if (status.members[i].applied_ahead_ms >= 1000)
-			(void)cluster_transfer(node.cluster, status.members[i].id,
-			    on_transferred, NULL, NULL);
+			(void)cluster_transfer(node.cluster, status.members[i].id, on_transferred,
+			    NULL, NULL);
 }
 
 static void

@@ -201,7 +201,7 @@ check_all(void)
 		const char *from = first.data;
 
 		for (line = strtok_r((char *)buf_cstr(&acks[i]), "\n", &rest); line != NULL;
-		     line = strtok_r(NULL, "\n", &rest)) {
+		    line = strtok_r(NULL, "\n", &rest)) {
 			const char *at = memmem(from, first.len - (size_t)(from - first.data), line,
 			    strlen(line));
 

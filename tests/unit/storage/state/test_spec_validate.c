@@ -200,8 +200,8 @@ TEST(entries_are_limited_by_kind)
 
 		for (size_t k = 0; k < ARRAY_LEN(kinds); k++)
 			for (unsigned i = 0; i < kinds[k].max + (k == over) &&
-			     (k == over || over == ARRAY_LEN(kinds));
-			     i++)
+			    (k == over || over == ARRAY_LEN(kinds));
+			    i++)
 				list = arena_printf(f->arena, "%s,{\"name\":\"m%zu_%u\"%s}", list,
 				    k, i, kinds[k].fields);
 		assert_int_equal(spec_check(ROW_TARGET, json(f, METRICS("%s"), list + 1), NULL),
