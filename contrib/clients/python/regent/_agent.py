@@ -17,7 +17,7 @@ BODY_BYTES_MAX = 8 << 20
 IDLE_CONNECTIONS_MAX = 4
 
 
-class _Log(logging.LoggerAdapter):  # type: ignore[type-arg]  # It is generic since Python 3.11.
+class _Log(logging.LoggerAdapter[logging.Logger]):
     """Keeps a broken handler or filter from failing a call or ending a thread."""
 
     def log(self, *args: Any, **kwargs: Any) -> None:

@@ -1,5 +1,4 @@
 """The client middleware for aiohttp."""
-import asyncio
 from collections.abc import Sequence
 from typing import Any
 
@@ -37,7 +36,7 @@ class _Request(HTTPKind):
     def error(self, error: Exception, earlier: BaseException | None) -> Outcome:
         if isinstance(error, (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError)):
             return NOT_SENT
-        return FINAL if isinstance(error, asyncio.TimeoutError) else ERROR
+        return FINAL if isinstance(error, TimeoutError) else ERROR
 
     def deliver(self, result: Any, call: Call) -> None:
         # aiohttp releases the connection when the body is complete or the caller closes it.

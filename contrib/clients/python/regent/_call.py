@@ -31,7 +31,6 @@ IN_USE_MS = 60_000  # A host that is no longer called hides an outage from the a
 OUTAGE_WAIT_MS = 60_000  # An outage adds this to the wait of a tripped breaker.
 POLL_INTERVAL_S = 0.002
 TIMER_RESOLUTION_S = 0.001
-TIMEOUTS = (TimeoutError, asyncio.TimeoutError)  # They differ before Python 3.11.
 REPORTS = {"successes": "ok", "failures": "failed", "neutral": "neutral"}
 
 current: ContextVar["Call | None"] = ContextVar("regent.call", default=None)
@@ -352,7 +351,8 @@ class Call:
 
     def replaces(self, error: BaseException) -> bool:
         """Returns true if the caller gets timeout_error(). A function's own errors are kept."""
-        return isinstance(error, Exception if self.kind.address else TIMEOUTS) and self.is_late()
+        replaced = Exception if self.kind.address else TimeoutError
+        return isinstance(error, replaced) and self.is_late()
 
     def judge_result(self, result: Any) -> Outcome:
         self.answered = monotonic()

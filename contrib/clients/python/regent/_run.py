@@ -78,7 +78,7 @@ async def run_async(
                 decision = None
                 # The timeout includes the wait for a free thread. RuntimeError means that there
                 # is none, because of a limit or because the interpreter is exiting.
-                with suppress(asyncio.TimeoutError, RuntimeError):
+                with suppress(TimeoutError, RuntimeError):
                     decision = await until(
                         monotonic() + CHECK_TIMEOUT_S,
                         asyncio.to_thread(call.subject.ask, call.check),
@@ -144,33 +144,25 @@ async def _resolve(value: Any) -> Any:
 
 
 async def until(deadline: float, awaitable: Awaitable[T]) -> T:
-    """Like asyncio.timeout(), which Python 3.10 lacks. wait_for() would start another task,
-    and the caller would lose its context variables and whatever is bound to its task.
-    """
+    """Raises TimeoutError at a deadline of monotonic(), and never before it."""
     if deadline == inf:
         return await awaitable
-    task: Any = asyncio.current_task()
-    earlier, expired = getattr(task, "cancelling", int)(), []
+    loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
 
     def expire() -> None:
         nonlocal timer
         if (left := deadline - monotonic()) > 0:  # The clock of a loop can be coarse.
-            timer = task.get_loop().call_later(left, expire)
+            timer = loop.call_later(left, expire)
         else:
-            expired.append(task.cancel())
+            timeout.reschedule(loop.time())
 
-    timer = task.get_loop().call_later(deadline - monotonic(), expire)
-    try:
+    async with asyncio.timeout(None) as timeout:
+        timer = loop.call_later(deadline - monotonic(), expire)
         try:
             return await awaitable
         finally:
             timer.cancel()
-            only_ours = expired and getattr(task, "uncancel", int)() <= earlier
-    except asyncio.CancelledError:
-        if only_ours:
-            raise asyncio.TimeoutError from None
-        raise
 
 
 def interrupt(shut_down: Callable[[], object], seconds: float) -> threading.Timer:

@@ -292,7 +292,7 @@ def test_cancellation_is_a_failure_after_slow_ms(
     now = [0]
     monkeypatch.setattr("regent._call.monotonic", lambda: now[0])
     admission.update(fields)
-    pytest.raises(asyncio.TimeoutError, asyncio.run, main())
+    pytest.raises(TimeoutError, asyncio.run, main())
     assert {name: n for name, n in admission.totals.items() if n} == {metric: 1}
 
 
