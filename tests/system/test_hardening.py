@@ -39,6 +39,27 @@ def test_sbom_lists_direct_and_indirect_libraries():
     )
     sources = {row["purl"].split("upstream=")[1] for row in sbom["components"]}
     assert {"raft", "lmdb", "nng", "openssl", "glibc", "nettle"} <= sources
+    # This holds even where the programs would load the runtime of a newer compiler.
+    assert {"libgcc-s1", "libstdc++6"} <= {row["name"] for row in sbom["components"]}
+
+
+@pytest.mark.parametrize("library", ["libstdc++.so.6", "libgcc_s.so.1", "libunpackaged.so.1"])
+def test_program_that_plain_debian_cannot_run_gets_no_sbom(tmp_path, library):
+    (tmp_path / "library.c").write_text("int newer() { return 0; }")
+    (tmp_path / "library.map").write_text("NEWER_1 { newer; };")
+    (tmp_path / "main.c").write_text("int newer(); int main() { return newer(); }")
+    linker = f"-Wl,-soname={library},--version-script=library.map"
+    for arguments in ["-shared", linker, "library.c", "-o", library], ["main.c", library]:
+        subprocess.run(["cc", *arguments], cwd=tmp_path, check=True)
+    env = {**os.environ, "LD_LIBRARY_PATH": str(tmp_path)}
+    subprocess.run([tmp_path / "a.out"], env=env, check=True)
+    done = subprocess.run(
+        [f"{SOURCE}/deploy/debian/sbom", "a", "1.0", tmp_path / "a.out"],
+        env=env,
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode != 0 and not done.stdout and library in done.stderr
 
 
 def test_password_in_a_url_is_used_but_never_shown(dev):

@@ -4,6 +4,7 @@ It bundles the programs of the build. `contrib/release --test` sets ARCHIVE to a
 instead, which adds the slow tests: the demo, and everything again in Debian 11.
 """
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -259,6 +260,15 @@ def test_each_bundled_package_has_a_license_and_a_source(unpacked):
     names = {part["name"] for part in json.loads((doc / "sbom.cdx.json").read_text())["components"]}
     assert {"libc6", "tzdata"} <= names <= {path.name for path in (doc / "licenses").iterdir()}
     assert re.search(r"^glibc=\d", (doc / "licenses/SOURCES").read_text(), re.M)
+
+
+def test_bundled_runtime_of_gcc_is_the_one_that_the_sbom_names(unpacked):
+    """The compiler that built the programs has a newer runtime, which is in no package."""
+    sbom = json.loads((unpacked / "share/doc/regent/sbom.cdx.json").read_text())
+    for package, library in ("libgcc-s1", "libgcc_s.so.1"), ("libstdc++6", "libstdc++.so.6"):
+        assert package in {part["name"] for part in sbom["components"]}
+        digest = hashlib.md5((unpacked / "lib/regent" / library).read_bytes()).hexdigest()
+        assert digest in run("dpkg-query", "--control-show", package, "md5sums")
 
 
 def test_installer_upgrades_and_removes_only_its_own_files(unpacked, tmp_path):
