@@ -18,8 +18,8 @@ sys.dont_write_bytecode = True  # The source tree may be read-only.
 import lint  # noqa: E402
 from sources import TOP, Skip, exists, lines, tracked_files  # noqa: E402
 
-# Each release of a formatter lays out some code differently. These are the releases of Debian 12.
-CLANG_FORMAT_RELEASE = "version 14."
+# Each release of a formatter lays out some code differently. That of black is Debian 12's.
+CLANG_FORMAT = "clang-format-22"
 BLACK_RELEASE = "black, 23."
 
 BLACK = ["black", "--line-length", "100"]
@@ -69,10 +69,10 @@ def run(command, paths, release=""):
 
 
 def c_is_formatted():
-    command = ["clang-format", "--dry-run", "--Werror", "--ferror-limit=1"]
-    if output := run(command, sources((".c", ".cc", ".h")), CLANG_FORMAT_RELEASE):
+    command = [CLANG_FORMAT, "--dry-run", "--Werror", "--ferror-limit=1"]
+    if output := run(command, sources((".c", ".cc", ".h"))):
         yield from output
-        yield "Run clang-format -i on these files."
+        yield f"Run {CLANG_FORMAT} -i on these files."
 
 
 def python_is_formatted():
@@ -90,7 +90,7 @@ def shellcheck_finds_nothing():
 
 def pyflakes_finds_nothing():
     """pyflakes has no way to accept a finding, so this rule honors the comment `# noqa`."""
-    for finding in run(["pyflakes3"], sources((".py",), b"python3")):
+    for finding in run([sys.executable, "-m", "pyflakes"], sources((".py",), b"python3")):
         place = re.match(r"([^:]+):(\d+):", finding)
         if not place or "# noqa" not in dict(lines(place[1])).get(int(place[2]), ""):
             yield finding
