@@ -6,9 +6,7 @@
 # shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
 
 prepare_java() {
-	if ! command -v mvn >/dev/null || ! command -v javac >/dev/null; then
-		install maven default-jdk-headless
-	fi
+	require java maven
 	mkdir -p java && cp "$top/tests/bench/circuits/java/pom.xml" java/ ||
 		fail "cannot create java/"
 	(cd java && mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib) \
@@ -21,8 +19,8 @@ group_peers() {
 	local file=$top/tests/bench/circuits/breaker_sequences.txt peer names name key value
 	prepare tests/bench/circuits/bench_breaker_sequences
 	prepare_java
-	find_go
-	(cd "$top/tests/bench/go" && "${GO[@]}" test -c \
+	require go
+	(cd "$top/tests/bench/go" && go test -c \
 		-o "$build/peer_sequences" ./sequences) >&2 ||
 		fail "cannot build peer sequences"
 	log "gobreaker $(awk '$1 ~ /gobreaker/ { print $2 }' \

@@ -53,8 +53,8 @@ loop_libraries() {
 	prepare_java
 	javac -cp 'java/lib/*' -d java "$top/tests/bench/circuits/java/Recorded.java" ||
 		fail "javac failed"
-	find_go
-	(cd "$top/tests/bench/go" && "${GO[@]}" test -c \
+	require go
+	(cd "$top/tests/bench/go" && go test -c \
 		-o "$build/peer_sequences" ./sequences) >&2 ||
 		fail "cannot build peer sequences"
 	loop_library gobreaker env RECORDED=loop.steps ./peer_sequences \

@@ -206,7 +206,7 @@ engine_compile() {
 # builtin_stubs.rego.
 library() {
 	local folder=libraries/$1 from
-	from=$("${GO[@]}" mod download -json "$2" | sed -n 's/^\t"Dir": "\(.*\)",\?$/\1/p')
+	from=$(go mod download -json "$2" | sed -n 's/^\t"Dir": "\(.*\)",\?$/\1/p')
 	[ -n "$from" ] || fail "cannot fetch $2"
 	rm -rf "$folder" && mkdir -p "$folder" &&
 		(cd "$from" && tar c "${@:3}") | tar x -C "$folder" &&

@@ -34,10 +34,8 @@ group_live_breakers() {
 # Measures the retry budget of the client libraries and of Envoy, and the overhead of the
 # libraries. CLIENT_FLAGS is passed on, as in CLIENT_FLAGS='--languages go'.
 group_live_clients() {
-	local PATH=$PATH
 	prepare regent regentd regent-agent
-	find_go
-	PATH=$(cd "$top/tests/bench/go" && "${GO[@]}" env GOROOT)/bin:$PATH
+	require go
 	"$top/contrib/peers" envoy python_client node_client java_client ||
 		fail "cannot install the peers"
 	# shellcheck disable=SC2086 # CLIENT_FLAGS is a list of words.
@@ -46,8 +44,8 @@ group_live_clients() {
 
 group_live_scaling() {
 	PATH=$PATH:/usr/sbin
-	"$top/contrib/setup" haproxy python3-aiohttp python3-gunicorn \
-		python3-prometheus-client >&2 || fail "contrib/setup failed"
+	install haproxy
+	"$top/contrib/peers" gunicorn || fail "cannot install the peers"
 	prepare regent regentd regent-agent
 	live_ramp
 	live_stock_servers

@@ -18,8 +18,8 @@ rego_paths() {
 
 # prepare_opa NAME: builds opa_NAME.go as $build/opa_NAME.
 prepare_opa() {
-	find_go
-	(cd "$top/tests/bench/go" && "${GO[@]}" build -mod=readonly \
+	require go
+	(cd "$top/tests/bench/go" && go build -mod=readonly \
 		-o "$build/opa_$1" "$top/tests/bench/groups/opa_$1.go") >&2 ||
 		fail "cannot build opa_$1"
 }

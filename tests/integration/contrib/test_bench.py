@@ -22,7 +22,7 @@ def _top(tmp_path):
     source = pathlib.Path(SOURCE)
     shutil.copytree(source / "tests/bench/groups", tmp_path / "tests/bench/groups")
     (tmp_path / "tests/bench/groups").chmod(0o755)  # The sources of `make distcheck` are read-only.
-    (tmp_path / "contrib").mkdir()
+    shutil.copytree(source / "contrib/lib", tmp_path / "contrib/lib")
     for script in ("contrib/bench", "contrib/peers"):
         shutil.copy(source / script, tmp_path / script)
     (tmp_path / "bin").mkdir()
