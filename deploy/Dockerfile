@@ -12,10 +12,21 @@
 # Debian 12 or 13. The packages depend on the libraries of the release that built them.
 ARG BASE=debian:trixie-slim
 
-FROM ${BASE} AS build
+# Debian has neither GCC 16 nor Python 3.15. contrib/toolchains takes them from conda-forge.
+FROM ${BASE} AS toolchains
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
+COPY --from=docker.io/mambaorg/micromamba:2-debian13-slim /bin/micromamba /usr/local/bin/
 WORKDIR /src
+COPY contrib/toolchains contrib/
+COPY contrib/lib/conda.sh contrib/lib/toolchains.sh contrib/lib/
+COPY tests/lockfiles/toolchain-* tests/lockfiles/
+
+FROM toolchains AS python
+RUN contrib/toolchains /opt/python python
+
+FROM toolchains AS build
 COPY contrib/setup contrib/setup
-RUN contrib/setup --build build-essential debhelper
+RUN contrib/toolchains /usr/local gcc && contrib/setup --build build-essential debhelper
 COPY . .
 ARG CFLAGS
 RUN contrib/deb
@@ -51,16 +62,16 @@ CMD ["help"]
 
 FROM runtime AS plugins
 USER root
+COPY --from=python /opt/python /opt/python
 COPY contrib/plugins /tmp/plugins
 # The second pip command downloads nothing, so it fails if a dependency is not pinned.
-RUN apt-get update && \
-    apt-get install -y --no-install-recommends python3-venv && \
+RUN ln -s /opt/python/bin/python3.15 /usr/bin/python3 && \
     python3 -m venv /opt/regent-plugins && \
     /opt/regent-plugins/bin/pip install --no-cache-dir --require-hashes --only-binary :all: \
         -r /tmp/plugins/requirements.txt && \
     /opt/regent-plugins/bin/pip install --no-cache-dir --no-index --no-build-isolation \
         '/tmp/plugins[aws,nomad,docker,datadog]' && \
-    rm -rf /tmp/plugins /var/lib/apt/lists/*
+    rm -rf /tmp/plugins
 USER 65532:65532
 
 # The last stage is the default target.

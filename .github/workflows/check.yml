@@ -28,19 +28,12 @@ jobs:
       options: --privileged --init
     steps:
       # Without git, the checkout would not be a repository.
-      - run: apt-get -q update && apt-get -q -y install bzip2 ca-certificates curl git
+      - run: apt-get -q update && apt-get -q -y install ca-certificates git
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      # contrib/peers needs these two, which Debian lacks or has in too old a version.
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: contrib/clients/go/regentgrpc/go.mod
-          cache: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
+      - uses: ./.github/actions/toolchains
       # OPA's test cases are not in this repository, and skipping them would fail the run.
       - name: Fetch OPA's test cases
         run: |

@@ -19,6 +19,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchains
+        with:
+          clients: "false"
       - name: Build the manual
         run: |
           contrib/setup --disable-daemons

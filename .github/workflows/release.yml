@@ -29,6 +29,7 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
+      - uses: ./.github/actions/toolchains
       # systemd-nspawn also needs a machine ID, which the image lacks.
       - run: tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
       - run: contrib/release --test --verify

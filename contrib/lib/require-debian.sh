@@ -1,4 +1,5 @@
-# Runs contrib/demo or contrib/check in a Debian container on a system that is not Debian 12 or 13.
+# Runs contrib/demo or contrib/check in a Debian container on a system that is not Debian 12 or 13,
+# or that lacks their toolchains. The caller must also source toolchains.sh.
 #
 # This file is POSIX sh, because it also runs on macOS. A script must need neither bash 4 nor GNU
 # tools before it calls require_debian.
@@ -35,17 +36,19 @@ find_engine() {
 # container_command ENGINE SOURCES OPTIONS SCRIPT [ARGUMENT...]: prints the command for a shell.
 container_command() {
 	# The tests need a process 1 that reaps orphans.
-	options="--rm --init${3:+ $3}"
+	options="--rm --init --user root${3:+ $3}"
 	! $is_terminal || options="-it $options"
 	# The container builds a copy, so it leaves no files of root in the checkout. Without
 	# label=disable, SELinux would not let it read the checkout. Podman needs the image's full
 	# name, and its option -w does not create the folder. Without a terminal, Ctrl-C reaches
 	# only the first process, so `timeout 0`, which sets no limit, passes it on to the others.
+	# The image is Debian 13 with micromamba, which contrib/toolchains needs.
 	cat <<END
 $1 run $options \\
   -v $(quote "$2:/src:ro") --security-opt label=disable \\
-  docker.io/library/debian:13 timeout 0 sh -c 'mkdir /regent && cd /regent &&
-    tar -C /src --exclude=./build -c . | tar -x --no-same-owner && exec "\$@"' \\
+  docker.io/mambaorg/micromamba:2-debian13-slim timeout 0 sh -c 'mkdir /regent && cd /regent &&
+    tar -C /src --exclude=./build -c . | tar -x --no-same-owner &&
+    contrib/toolchains /usr/local && exec "\$@"' \\
 END
 	shift 3
 	printf '  sh'
@@ -54,15 +57,23 @@ END
 	done
 }
 
-# require_debian SOURCES ENGINE_OPTIONS SCRIPT [ARGUMENT...]
+# require_debian TOOLCHAINS SOURCES ENGINE_OPTIONS SCRIPT [ARGUMENT...]
 #
-# Returns 0 on Debian 12 or 13. On any other system, it replaces the shell with a container that
-# runs SCRIPT, so the container's exit status becomes the caller's. If no engine works, or the
-# container would be privileged, it prints the reason and the command, and returns 1.
+# Returns 0 on Debian 12 or 13 with the TOOLCHAINS, such as "gcc python". On any other system, it
+# replaces the shell with a container that runs SCRIPT, so the container's exit status becomes the
+# caller's. If no engine works, or the container would be privileged, it prints the reason and the
+# command, and returns 1.
 require_debian() {
 	case $(cat /etc/debian_version 2>/dev/null) in
-	1[23] | 1[23].*) return 0 ;;
+	1[23] | 1[23].*)
+		# shellcheck disable=SC2086 # TOOLCHAINS is a list.
+		! require_toolchains $1 || return 0
+		echo "contrib/toolchains installs GCC and Python: see its --help." >&2
+		reason="$4 cannot run with the toolchains on PATH."
+		;;
+	*) reason="$4 needs Debian 12 or 13." ;;
 	esac
+	shift
 
 	# Standard output is a pipe inside container_command.
 	if [ -t 0 ] && [ -t 1 ]; then is_terminal=true; else is_terminal=false; fi
@@ -71,9 +82,9 @@ require_debian() {
 	fi
 	command=$(container_command "$engine" "$@")
 	if [ -z "$obstacle" ]; then
-		echo "$3 needs Debian 12 or 13. It now runs in a container, on a copy of the sources."
+		echo "$reason It now runs in a container, on a copy of the sources."
 	else
-		printf '%s\n' "$3 needs Debian 12 or 13." "$obstacle" \
+		printf '%s\n' "$reason" "$obstacle" \
 			"This command runs it in a container, on a copy of the sources."
 	fi >&2
 	cat >&2 <<END

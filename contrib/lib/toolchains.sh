@@ -1,4 +1,5 @@
-# The toolchains that Regent requires, and the check for them. The caller sets `top` to the sources.
+# The toolchains that Regent requires, and the check for them.
+# tests/integration/contrib/test_toolchains.py compares the other statements of them with this file.
 #
 # This file is POSIX sh, because require-debian.sh uses it.
 #
@@ -6,8 +7,7 @@
 
 GCC_RELEASE=16
 # The lock files have wheels for this release of Python, so a later one does not serve either.
-# shellcheck disable=SC2154
-read -r PYTHON_RELEASE <"$top/.python-version"
+PYTHON_RELEASE=3.15
 PYTHON=python$PYTHON_RELEASE
 
 # require_version TITLE MINIMUM COMMAND...: fails with a message unless the first number that the

@@ -10,6 +10,7 @@ contrib_tests = \
 	tests/integration/contrib/test_release.py \
 	tests/integration/contrib/test_release_script.py \
 	tests/integration/contrib/test_repository.py \
-	tests/integration/contrib/test_setup_locks.py
+	tests/integration/contrib/test_setup_locks.py \
+	tests/integration/contrib/test_toolchains.py
 TESTS += $(contrib_tests)
 EXTRA_DIST += $(contrib_tests) tests/integration/conftest.py tests/integration/contrib/empty_host.py

@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 
 import pytest
 from harness import SOURCE
@@ -364,7 +365,8 @@ def run_setup(folder, *arguments, release="13.1", apt_status=0):
         [TOP / "contrib/setup", *arguments],
         capture_output=True,
         text=True,
-        env={"PATH": f"{folder}:{os.environ['PATH']}"},
+        # The tests' own environment of Python is complete, so the script leaves it alone.
+        env={"PATH": f"{folder}:{os.environ['PATH']}", "PEERS": os.path.dirname(sys.prefix)},
         check=False,
     )
 
@@ -372,17 +374,17 @@ def run_setup(folder, *arguments, release="13.1", apt_status=0):
 @pytest.mark.parametrize(
     "options, expected",
     [
-        (["--disable-daemons"], "jq gcc"),
-        (["--build"], "jq gcc libraft-dev"),
-        ([], "jq gcc libraft-dev python3"),
-        (["--lint"], "jq gcc libraft-dev python3 black"),
-        (["--ci"], "jq gcc libraft-dev python3 black prometheus"),
+        (["--disable-daemons"], "jq make"),
+        (["--build"], "jq make libraft-dev"),
+        ([], "jq make libraft-dev mold"),
+        (["--lint"], "jq make libraft-dev mold black"),
+        (["--ci"], "jq make libraft-dev mold black prometheus"),
     ],
 )
 def test_setup_installs_only_what_its_caller_needs(tmp_path, options, expected):
     done = run_setup(tmp_path, *options, "jq")
     assert done.returncode == 0
-    samples = {"jq", "gcc", "libraft-dev", "python3", "black", "prometheus"}
+    samples = {"jq", "make", "libraft-dev", "mold", "black", "prometheus"}
     assert set(done.stderr.split()) & samples == set(expected.split())
 
 

@@ -1,4 +1,6 @@
-"""Tests the container in which contrib/demo and contrib/check run outside of Debian."""
+"""Tests the container in which contrib/demo and contrib/check run outside of Debian, and
+without their toolchains."""
+import re
 import shutil
 import socket
 import subprocess
@@ -22,7 +24,7 @@ def _checkout(tmp_path):
     for name in "demo", "check":
         shutil.copy(f"{SOURCE}/contrib/{name}", top / "contrib")
     (tmp_path / "bin").mkdir()
-    for name in "bash", "dirname", "sed":
+    for name in "bash", "dirname", "sed", "sort":
         (tmp_path / "bin" / name).symlink_to(shutil.which(name))
     return top
 
@@ -79,7 +81,8 @@ def test_container_has_the_same_arguments_and_cannot_change_the_checkout(
 )
 def test_first_working_engine_gets_the_full_name_of_the_image(checkout, clients, expected):
     arguments = run(checkout, ["contrib/check"], clients).stdout.splitlines()
-    assert arguments[0] == expected and "docker.io/library/debian:13" in arguments
+    assert arguments[0] == expected
+    assert any(word.startswith("docker.io/") and "debian13" in word for word in arguments)
 
 
 @pytest.mark.parametrize(
@@ -99,6 +102,40 @@ def test_without_an_engine_the_reason_and_the_command_are_printed(
     client = next(iter(clients), "docker")
     arguments = printed_arguments(checkout, result, client)
     assert (arguments[0], arguments[-1]) == (client, script)
+
+
+@pytest.mark.parametrize(
+    "script, tools, needed",
+    [
+        ("contrib/demo", {}, ["GCC 16"]),
+        ("contrib/demo", {"gcc": "echo 12"}, ["GCC 16"]),
+        ("contrib/check", {"gcc": "echo 9.5.0", "python3.15": "echo Python 3.15.0"}, ["GCC 16"]),
+        ("contrib/check", {"gcc": "echo 16", "python3": "echo Python 3.13.5"}, ["Python 3.15"]),
+        ("contrib/check", {"gcc": "echo 14", "python3.15": "exit 127"}, ["GCC 16", "Python 3.15"]),
+    ],
+)
+def test_debian_without_a_toolchain_names_it_and_uses_the_container(
+    checkout, script, tools, needed
+):
+    result = run(checkout, [script], tools, "12.11")
+    assert result.returncode == 1 and not (checkout / "build").exists()
+    assert re.findall(r"Regent needs (.*?),", result.stderr) == needed
+    result = run(checkout, [script], {**tools, "docker": WORKING}, "12.11")
+    assert result.returncode == CONTAINER_STATUS and "contrib/toolchains" in result.stdout
+
+
+def test_ci_names_the_toolchains_of_the_clients_before_it_installs_anything(checkout):
+    tools = {
+        "gcc": "echo 17.1.0",
+        "python3.15": "echo Python 3.15.0rc1",
+        "go": "echo go version go1.9.7 linux/amd64",
+        "javac": "echo javac 25",
+        "mvn": "echo 'Apache Maven 3.9.16 (abc)'; echo Java version: 25.0.3",
+    }
+    result = run(checkout, ["contrib/check", "--ci"], tools, "13.1")
+    needed = re.findall(r"Regent needs (.*?),", result.stderr)
+    assert result.returncode == 1 and needed == ["Go 1.27", "Maven 3.10", "Node.js 26"]
+    assert "contrib/setup" not in result.stderr
 
 
 def test_privileged_container_is_only_printed(checkout):

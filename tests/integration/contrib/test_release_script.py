@@ -2,6 +2,7 @@
 import pathlib
 import shutil
 import subprocess
+import sys
 import tarfile
 
 import pytest
@@ -30,6 +31,7 @@ STUBS = {
 COPIED_FILES = [
     "configure.ac",
     "contrib/lib/debian.sh",
+    "contrib/lib/toolchains.sh",
     "contrib/release",
     "tests/integration/conftest.py",
     "tests/pytest.ini",
@@ -100,6 +102,15 @@ def test_artifacts_of_another_maintainer_are_not_kept(checkout):
     assert builds_packages(checkout, DEBEMAIL="ann@example.org")
 
 
+def test_missing_toolchain_is_named_before_anything_is_built(checkout):
+    shutil.rmtree(checkout / "build")
+    (checkout / "bin/node").write_text("#!/bin/sh\necho v24.1.0\n")
+    (checkout / "bin/node").chmod(0o755)
+    done = release(checkout)
+    assert done.returncode == 1 and "Node.js 26" in done.stderr
+    assert not (checkout / "build").exists()
+
+
 def test_failed_query_for_updates_fails_the_run_and_discards_nothing(checkout):
     (checkout / "build/dist-root/updates").unlink()
     assert release(checkout, "deb").returncode != 0
@@ -115,6 +126,7 @@ def test_build_with_a_pending_update_fails(checkout):
 
 def test_script_can_start_the_tests_of_the_archive_and_the_packages(checkout):
     """Only a release runs `contrib/release --test`, so nothing else would notice that it broke."""
-    done = release(checkout, "--test", "archive", PYTEST_ADDOPTS="--collect-only")
+    environment = {"PYTEST_ADDOPTS": "--collect-only", "TEST_PYTHON": sys.executable}
+    done = release(checkout, "--test", "archive", **environment)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "test_demo_runs" in done.stdout and "tested a.deb" in done.stdout

@@ -12,7 +12,12 @@ PLACEHOLDER = r"regent\\?\.example"
 REPORT_PLACEHOLDER = "<https://regent.example/report-a-vulnerability>\n"
 SITE_PLACEHOLDER = "<!--regent.example/site-->"
 SCRIPTS = "contrib/release", "contrib/lib/release/set-repository"
-OTHER_INPUTS = "contrib/lib/debian.sh", "contrib/clients/java/pom.xml", ".clang-format"
+OTHER_INPUTS = (
+    "contrib/lib/debian.sh",
+    "contrib/lib/toolchains.sh",
+    "contrib/clients/java/pom.xml",
+    ".clang-format",
+)
 
 
 def git(folder, *args):
