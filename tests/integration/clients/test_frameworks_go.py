@@ -34,6 +34,6 @@ def test_example(example, expected):
     if is_sanitized():
         pytest.skip("a sanitizer does not affect these tests")
     if not shutil.which("go") or go("list", "-buildvcs=false", "-deps", f"./{example}").returncode:
-        pytest.skip("needs Go 1.26 and contrib/peers go_client")
+        pytest.skip("needs Go 1.27 and contrib/peers go_client")
     done = go("run", "-race", f"./{example}")
     assert (done.returncode, done.stdout.splitlines()) == (0, expected), done.stderr

@@ -1,6 +1,6 @@
 module regent.example/regent/regentotel
 
-go 1.26.0
+go 1.27.0
 
 require (
 	go.opentelemetry.io/otel v1.48.0
@@ -18,7 +18,7 @@ require (
 	go.opentelemetry.io/otel/log v1.48.0 // indirect
 	go.opentelemetry.io/otel/sdk v1.48.0 // indirect
 	go.opentelemetry.io/otel/trace v1.48.0 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )
 
 replace regent.example/regent => ../

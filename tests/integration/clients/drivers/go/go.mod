@@ -1,6 +1,6 @@
 module regent/driver
 
-go 1.19
+go 1.27.0
 
 require regent.example/regent v0.0.0
 

@@ -1,6 +1,6 @@
 module regent.test/rest
 
-go 1.26.0
+go 1.27.0
 
 require github.com/open-policy-agent/opa v1.23.3
 

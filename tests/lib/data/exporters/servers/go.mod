@@ -1,6 +1,6 @@
 module checkout
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/grpc-ecosystem/go-grpc-middleware/providers/prometheus v1.1.1
