@@ -46,13 +46,13 @@ func (b *breaker) admit(clock func() time.Duration) bool {
 	if now < b.until {
 		return false
 	}
-	b.tripped, b.wait = HalfOpen, least(2*b.wait, b.MaxWait.Duration())
+	b.tripped, b.wait = HalfOpen, min(2*b.wait, b.MaxWait.Duration())
 	b.until = now + b.wait
 	return true
 }
 
 func (b *breaker) success() {
-	b.noise = least(b.noise*31/32+noiseUnit*b.run, maxNoise)
+	b.noise = min(b.noise*31/32+noiseUnit*b.run, maxNoise)
 	b.tripped, b.run, b.wait, b.breaks = "", 0, 0, 0
 }
 
@@ -84,16 +84,7 @@ func (b *breaker) failure(now, retryAfter time.Duration, broken bool) {
 		b.until = now + b.wait
 	}
 	b.tripped = Open
-	if until := now + least(retryAfter, maxRetryAfter); until > b.until {
-		b.until = until
-	}
-}
-
-func least[T ~int | ~int64](a, b T) T {
-	if a < b {
-		return a
-	}
-	return b
+	b.until = max(b.until, now+min(retryAfter, maxRetryAfter))
 }
 
 // An lru keeps the most recently used values. The zero value is empty.

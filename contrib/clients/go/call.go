@@ -206,10 +206,7 @@ func (a *attempt) allowed() time.Duration {
 	if own, ok := a.parent.Deadline(); ok && (deadline == 0 || own.Sub(epoch) < deadline) {
 		deadline = own.Sub(epoch)
 	}
-	if deadline <= a.start {
-		return 0
-	}
-	return deadline - a.start
+	return max(deadline-a.start, 0)
 }
 
 // finish counts and reports the attempt.
@@ -221,8 +218,7 @@ func (a *attempt) finish(v verdict, duration time.Duration) {
 		v.outcome = Neutral
 	}
 	if a.outer != nil {
-		nested := v
-		a.outer.nested.Store(&nested)
+		a.outer.nested.Store(new(v))
 	} else if a.flow.isNews(v.outcome) {
 		a.permit.report(v, duration, a.retry)
 	}

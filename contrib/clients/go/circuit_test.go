@@ -65,16 +65,14 @@ func TestTrippedProcessProbesOnceAMinuteInAnOutage(t *testing.T) {
 func TestConcurrentCallsAreAllReported(t *testing.T) {
 	c := start(t, `{"state":"closed","breaker":{"failures":0}}`, "failed:800 ok:800 started:1600")
 	var callers sync.WaitGroup
-	for i := 0; i < 8; i++ {
-		callers.Add(1)
-		go func(i int) {
-			defer callers.Done()
+	for i := range 8 {
+		callers.Go(func() {
 			c.client.Circuit(fmt.Sprint(i)).Ready(background)
 			for n := 0; n < 100; n++ {
 				is(t, c.Do(background, succeed), nil)
 				is(t, c.Do(background, fail), io.EOF)
 			}
-		}(i)
+		})
 	}
 	callers.Wait()
 }

@@ -16,8 +16,11 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
+	"math/rand/v2"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -112,7 +115,7 @@ func New(config Config) *Client {
 		}
 	}
 	c := &Client{
-		source: strconv.FormatUint(random(), 16),
+		source: strconv.FormatUint(rand.Uint64(), 16),
 		config: config,
 		// Unlike http.DefaultTransport, this ignores proxy variables. It closes idle connections
 		// before the agent does, because a report that loses that race is not sent again.
@@ -135,13 +138,9 @@ func New(config Config) *Client {
 	if c.local() {
 		return c
 	}
-	for _, loop := range []func(){c.watchLoop, c.reportLoop, c.signalLoop} {
-		c.workers.Add(1)
-		go func(loop func()) {
-			defer c.workers.Done()
-			loop()
-		}(loop)
-	}
+	c.workers.Go(c.watchLoop)
+	c.workers.Go(c.reportLoop)
+	c.workers.Go(c.signalLoop)
 	return c
 }
 
@@ -158,16 +157,10 @@ func NewLocal(clock func() time.Time) *Client {
 
 func (c *Client) local() bool { return c.config.URL == noAgent }
 
-var (
-	defaultOnce   sync.Once
-	defaultClient *Client
-)
+var defaultClient = sync.OnceValue(func() *Client { return New(Config{}) })
 
 // Default returns the process's shared Client, which the environment configures.
-func Default() *Client {
-	defaultOnce.Do(func() { defaultClient = New(Config{}) })
-	return defaultClient
-}
+func Default() *Client { return defaultClient() }
 
 // For returns the Default client's circuit of the given name.
 func For(name string) *Circuit { return Default().Circuit(name) }
@@ -356,11 +349,7 @@ func (c *Client) request(ctx context.Context, timeout time.Duration, path string
 func snapshot[T any](c *Client, m map[string]T) []T {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	values := make([]T, 0, len(m))
-	for _, value := range m {
-		values = append(values, value)
-	}
-	return values
+	return slices.Collect(maps.Values(m))
 }
 
 // A signal wakes one goroutine. Notifications coalesce.
@@ -375,10 +364,8 @@ func (s signal) notify() {
 
 // sleep waits for d, and returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil

@@ -48,7 +48,6 @@ func TestTransportRetriesOnlyWhatIsSafe(t *testing.T) {
 		"overload retried": {"PUT", "", "0", "overload", true, "failed:3 overload:3 retry:2 started:3"},
 		"long Retry-After": {"PUT", "", "99999999999", "overload", true, "failed:1 overload:1 started:1"},
 	} {
-		test := test
 		t.Run(name, func(t *testing.T) {
 			c := start(t, agenttest.WithRetries(test.on), test.reports)
 			req, _ := http.NewRequest(test.method, serve(t, func(w http.ResponseWriter, req *http.Request) {

@@ -105,17 +105,13 @@ func (c *circuitState) survive(format string) {
 
 // classifyError needs a single request to tell that nothing was sent.
 func classifyError(err error, singleRequest bool) verdict {
-	var (
-		rejection *RejectedError
-		op        *net.OpError
-		netErr    net.Error
-	)
-	switch {
-	case errors.As(err, &rejection):
+	if _, ok := errors.AsType[*RejectedError](err); ok {
 		return verdict{outcome: Neutral}
-	case singleRequest && errors.As(err, &op) && (op.Op == "dial" || op.Op == "proxyconnect"):
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && singleRequest && (op.Op == "dial" || op.Op == "proxyconnect") {
 		return verdict{outcome: ConnectFailure}
-	case errors.As(err, &netErr) && netErr.Timeout():
+	}
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
 		return verdict{outcome: Timeout}
 	}
 	status := errorStatus(err, 0)
@@ -143,9 +139,7 @@ func parseRetryAfter(text string) time.Duration {
 		return time.Duration(n) * time.Second
 	}
 	if date, err := http.ParseTime(text); err == nil {
-		if delay := time.Until(date); delay > 0 {
-			return delay
-		}
+		return max(time.Until(date), 0)
 	}
 	return 0
 }

@@ -60,17 +60,13 @@ type buffer struct {
 }
 
 func (b *buffer) addStarted(generation int64, timeout time.Duration) {
-	b.add(group{generation: generation, kind: kindStarted}, float64(least(timeout, maxDuration))/1e6)
+	b.add(group{generation: generation, kind: kindStarted}, float64(min(timeout, maxDuration))/1e6)
 }
 
 func (b *buffer) addRejected() { b.add(group{generation: noGeneration, kind: kindRejected}, 0) }
 
 func (b *buffer) addOutcome(generation int64, v verdict, duration time.Duration, retry bool) {
-	if duration < 0 {
-		duration = 0
-	} else if duration > maxDuration {
-		duration = maxDuration
-	}
+	duration = min(max(duration, 0), maxDuration)
 	// The exponent and five bits of the mantissa give buckets that are at most 3.2% wide.
 	bucket := uint16(math.Float32bits(float32(duration.Microseconds())) >> 18)
 	g := group{generation: generation, bucket: bucket, kind: kindFailure, retry: retry, answered: v.answered()}
@@ -176,11 +172,10 @@ func (c *Client) drain(items []item, b *buffer, describe func() item) []item {
 }
 
 func (c *Client) reportLoop() {
-	ticker := time.NewTicker(reportInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(reportInterval)
 	for {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 		case <-c.urgent:
 		case <-c.ctx.Done():
 		}
@@ -208,10 +203,7 @@ func (c *Client) flush() bool {
 	}
 	sort.Slice(items, func(i, j int) bool { return items[i].kind < items[j].kind })
 	for i := 0; i < len(items); i += maxItems {
-		batch := items[i:]
-		if len(batch) > maxItems {
-			batch = batch[:maxItems]
-		}
+		batch := items[i:min(i+maxItems, len(items))]
 		body := map[string]any{"source": c.source, "outcomes": batch}
 		var result struct {
 			Dropped int64

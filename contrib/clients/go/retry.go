@@ -2,8 +2,9 @@ package regent
 
 import (
 	"context"
-	"hash/maphash"
 	"math"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 )
@@ -38,22 +39,14 @@ func (r *Retries) covers(v verdict) bool {
 	if v.final || v.retryAfter > maxRetryAfter {
 		return false
 	}
-	for _, condition := range r.On {
-		if condition == v.outcome || condition == ServerError && v.outcome == GatewayError {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(r.On, v.outcome) || v.outcome == GatewayError && slices.Contains(r.On, ServerError)
 }
 
 // backoff returns the nth delay, from 0, of an exponential backoff with full jitter.
 func backoff(base, limit time.Duration, n int) time.Duration {
-	ceiling := math.Min(math.Ldexp(float64(base), n), float64(limit))
-	return time.Duration(ceiling * float64(random()) / math.MaxUint64)
+	ceiling := min(math.Ldexp(float64(base), n), float64(limit))
+	return time.Duration(ceiling * rand.Float64())
 }
-
-// random avoids math/rand, which gives all processes the same sequence before Go 1.20.
-func random() uint64 { return new(maphash.Hash).Sum64() }
 
 // retryWindow counts calls and retries in a sliding window.
 type retryWindow struct {
@@ -90,7 +83,7 @@ func (w *retryWindow) addRetry(budget *RetryBudget, now time.Duration) bool {
 			retries += slot.retries
 		}
 	}
-	allowed := math.Max(budget.Ratio*float64(calls), budget.MinPerSecond*budgetWindow.Seconds())
+	allowed := max(budget.Ratio*float64(calls), budget.MinPerSecond*budgetWindow.Seconds())
 	if float64(retries+1) > allowed {
 		return false
 	}

@@ -1,9 +1,6 @@
 package regent
 
-import (
-	"math"
-	"time"
-)
+import "time"
 
 // maxMilliseconds is about 30 years. An overflow would put a deadline into the past.
 const maxMilliseconds = 1e12
@@ -13,7 +10,7 @@ type Milliseconds float64
 
 // Duration converts m.
 func (m Milliseconds) Duration() time.Duration {
-	return time.Duration(math.Min(float64(m), maxMilliseconds) * 1e6)
+	return time.Duration(min(m, maxMilliseconds) * 1e6)
 }
 
 // Settings are a circuit's call settings. A zero field is off.

@@ -166,7 +166,7 @@ func newBody(source io.ReadCloser, a *attempt, v verdict, stream bool) *body {
 	if stream {
 		wait := unreadTime
 		if a.timer != nil && a.timer.Stop() { // The first byte may be there before the caller reads it.
-			wait = least(wait, a.deadline-monotonic())
+			wait = min(wait, a.deadline-monotonic())
 		}
 		b.idle = time.AfterFunc(wait, b.awaitFirstByte)
 	} else if v.pending {

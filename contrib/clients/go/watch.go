@@ -46,15 +46,13 @@ func (c *circuitState) awaitState(ctx context.Context) {
 		return
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = least(wait, time.Until(deadline)/2)
+		wait = min(wait, time.Until(deadline)/2)
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
 	select {
 	case <-c.ready:
 	case <-absent:
 	case <-ctx.Done():
-	case <-timer.C:
+	case <-time.After(wait):
 		if monotonic() >= until {
 			c.client.setAbsent(true)
 		}

@@ -168,14 +168,12 @@ func (c *command) callAll() []any {
 	results := make([]any, c.Count)
 	var taken atomic.Int64
 	var workers sync.WaitGroup
-	for i := 0; i < c.Concurrency; i++ {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+	for range c.Concurrency {
+		workers.Go(func() {
 			for n := taken.Add(1); n <= int64(c.Count); n = taken.Add(1) {
 				results[n-1] = result(c.call())
 			}
-		}()
+		})
 	}
 	workers.Wait()
 	return results
