@@ -3,6 +3,9 @@
 	<groupId>regent</groupId>
 	<artifactId>bench</artifactId>
 	<version>1</version>
+	<properties>
+		<maven.compiler.release>25</maven.compiler.release>
+	</properties>
 	<dependencies>
 		<dependency>
 			<groupId>io.github.resilience4j</groupId>

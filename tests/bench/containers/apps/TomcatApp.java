@@ -1,8 +1,8 @@
 import io.micrometer.core.instrument.Tags;
 import io.micrometer.core.instrument.Timer;
 import io.micrometer.core.instrument.binder.tomcat.TomcatMetrics;
-import io.micrometer.prometheus.PrometheusConfig;
-import io.micrometer.prometheus.PrometheusMeterRegistry;
+import io.micrometer.prometheusmetrics.PrometheusConfig;
+import io.micrometer.prometheusmetrics.PrometheusMeterRegistry;
 import jakarta.servlet.http.HttpServlet;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
@@ -40,7 +40,7 @@ public class TomcatApp extends HttpServlet {
             throws IOException {
         if (request.getRequestURI().equals("/metrics")) {
             response.setContentType("text/plain; version=0.0.4");
-            REGISTRY.scrape(response.getWriter());
+            REGISTRY.scrape(response.getOutputStream());
         } else {
             DURATION.record(() -> query(SLOWDOWN * Integer.parseInt(request.getParameter("ms"))));
         }

@@ -4,16 +4,19 @@
   <groupId>example.regent</groupId>
   <artifactId>tomcat-app</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.tomcat.embed</groupId>
       <artifactId>tomcat-embed-core</artifactId>
-      <version>10.1.34</version>
+      <version>11.0.30</version>
     </dependency>
     <dependency>
       <groupId>io.micrometer</groupId>
       <artifactId>micrometer-registry-prometheus</artifactId>
-      <version>1.12.13</version>
+      <version>1.18.1</version>
     </dependency>
   </dependencies>
 </project>
