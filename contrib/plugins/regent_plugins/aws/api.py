@@ -29,10 +29,6 @@ BACKOFF_MAX_S = 60
 PAGES_MAX = 100
 
 
-def chunks(items, size):
-    return [items[i : i + size] for i in range(0, len(items), size)]
-
-
 class Api:
     """Thread-safe. An action has its name in IAM, as SERVICE:OPERATION.
 

@@ -1,9 +1,9 @@
 """EC2 Auto Scaling groups. A replica is one unit of the group's desired capacity."""
+import itertools
 import re
 import time
 
 from ..protocol import Failure
-from .api import chunks
 from .workload import TOKEN_TAG, Workload
 
 PAGE_SIZE = 100  # The most that AWS allows, for names in a request and for records in a response.
@@ -56,7 +56,7 @@ class Groups:
         return [group["AutoScalingGroupName"] for group in self.describe()]
 
     def batches(self, names):
-        return chunks(names, PAGE_SIZE)
+        return list(itertools.batched(names, PAGE_SIZE))
 
     def describe(self, **parameters):
         return self.api.items(

@@ -1,11 +1,11 @@
 """Metrics from SQS and CloudWatch, and total CPU use with dead-time compensation."""
 import collections
+import itertools
 import re
 import threading
 import time
 
 from ..protocol import Busy, Failure, attempt, attempt_all, describe
-from .api import chunks
 
 VISIBLE, IN_FLIGHT = "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"
 SQS_METRICS = {
@@ -191,12 +191,8 @@ class Metrics:
                 self.points, self.points_expire = {}, time.monotonic() + CACHE_S
             points = self.points  # Another request may start a new cache meanwhile.
         queues = [source for source in sources if not isinstance(source, Series)]
-        batches = chunks(
-            tuple(
-                source for source in sources if isinstance(source, Series) and source not in points
-            ),
-            BATCH_SIZE,
-        )
+        missing = [each for each in sources if isinstance(each, Series) and each not in points]
+        batches = list(itertools.batched(missing, BATCH_SIZE))
         data = attempt_all(
             {queue: (self.read_queue, *queue) for queue in queues}
             | {batch: (self.get_metric_data, batch) for batch in batches}

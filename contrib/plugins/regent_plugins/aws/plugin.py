@@ -91,7 +91,7 @@ class Plugin:
         found = {resource: attempt(self.locate, resource) for resource in resources}
         places = [place for place in found.values() if isinstance(place, tuple)]
         batches = [
-            (kind, tuple(names))
+            (kind, names)
             for kind in self.kinds.values()
             for names in kind.batches([name for other, name in places if other is kind])
         ]

@@ -3,7 +3,6 @@ import itertools
 import re
 
 from ..protocol import Failure
-from .api import chunks
 from .workload import TOKEN_TAG, Workload
 
 BATCH_SIZE = 10  # The most services that AWS describes in one call.
@@ -47,7 +46,7 @@ class Services:
 
     def batches(self, names):
         clusters = itertools.groupby(sorted(names), lambda name: name.partition("/")[0])
-        return [batch for _, members in clusters for batch in chunks(list(members), BATCH_SIZE)]
+        return [batch for _, each in clusters for batch in itertools.batched(each, BATCH_SIZE)]
 
     def read(self, names):
         cluster = names[0].partition("/")[0]

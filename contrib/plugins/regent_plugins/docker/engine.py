@@ -2,7 +2,6 @@
 import concurrent.futures
 import datetime
 import functools
-import re
 import threading
 
 import docker
@@ -77,9 +76,7 @@ def send(api, method, path, **arguments):
 
 def unix_time(text):
     """Converts a time of the Engine API, in any time zone. The year 1 stands for never."""
-    seconds, fraction, zone = re.fullmatch(r"(.{19})(\.\d+|)(.+)", text).groups()
-    whole = datetime.datetime.strptime(seconds + zone, "%Y-%m-%dT%H:%M:%S%z")
-    return whole.timestamp() + float(f"0{fraction}")
+    return datetime.datetime.fromisoformat(text).timestamp()
 
 
 def find(services, key, resource):
