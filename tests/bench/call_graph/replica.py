@@ -55,8 +55,6 @@ def main():
     once, and would otherwise delay the calls."""
     ready_at = time.monotonic() + float(sys.argv.pop(1))
     os.nice(10)
-    # Two thirds of gunicorn's start go to this module, which it needs only for plugins.
-    sys.modules["pkg_resources"] = type(sys)("pkg_resources")
     from gunicorn.app import wsgiapp
     from gunicorn.workers import gthread
 

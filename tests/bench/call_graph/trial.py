@@ -14,7 +14,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "containers"))
 
-from harness import namespaces
+from harness import namespaces, peers
 from harness.fleet import OK, Fleet, Process, run_regent, wait_until, write
 from shop import CALM, ENTRY, EVENTS, SERVICES, UTILIZATION, draw_plan, need
 from workload import TIMEOUT_S, Workload
@@ -69,8 +69,8 @@ class Trial(Workload):
             "port": 2000 + 300 * list(SERVICES).index(name),  # A pool uses up to 256 ports.
             "haproxy": self.stats_socket(name),
             "command": [
-                *(sys.executable, str(HERE / "replica.py"), str(STARTUP_S)),
-                *("--bind=127.0.0.1:{port}", f"--threads={service.workers}"),
+                *(*peers.python_command("gunicorn"), str(HERE / "replica.py"), str(STARTUP_S)),
+                *("--no-control-socket", "--bind=127.0.0.1:{port}", f"--threads={service.workers}"),
                 "--keep-alive=600",  # A call can fail if gunicorn closes HAProxy's connection.
             ],
         }

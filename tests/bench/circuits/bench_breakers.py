@@ -23,7 +23,6 @@ Example: tests/lib/py tests/bench/circuits/bench_breakers.py --build build/dev \
 import argparse
 import collections
 import contextlib
-import glob
 import json
 import math
 import os
@@ -38,6 +37,7 @@ import typing
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 from harness import fleet as fleet_module
+from harness import peers
 from harness.fleet import SOURCE, Fleet, make_bundle, wait_until
 
 LIBRARIES = ("gobreaker", "opossum")
@@ -422,12 +422,10 @@ def prepare_commands(options):
         )
     commands = dict.fromkeys(CONTENDERS, [fleet_module.program("peer_caller")])
     if "opossum" in options.contenders:
-        subprocess.run([os.path.join(SOURCE, "contrib", "peers"), "opossum"], check=True)
-        peers = os.environ.get("PEERS", os.path.join(SOURCE, "build", "peers"))
-        modules = max(glob.glob(os.path.join(peers, "opossum-*", "node_modules")))
+        subprocess.run([os.path.join(SOURCE, "contrib", "peers"), "node_client"], check=True)
         commands["opossum"] = [
             "env",
-            f"NODE_PATH={modules}",
+            f"NODE_PATH={peers.peer('node-client')}/node_modules",
             "node",
             "--single-threaded",
             os.path.join(HERE, "node", "caller.js"),

@@ -382,7 +382,7 @@ def storm():
     The machine must be idle. A controller that lacks a core never exceeds its share for
     handshakes, and the clients then wait in the kernel's backlog instead of its queue.
     """
-    from connection_storm import ConnectionStorm  # Only this part needs python3-cryptography.
+    from connection_storm import ConnectionStorm  # Only this part needs cryptography.
 
     with contextlib.closing(Fleet(1, validity="1d").start()) as cluster:
         c, folders = cluster.any(), []

@@ -9,7 +9,8 @@ group_call_graph() {
 	log "the same services in the model:"
 	python3 "$top/tests/bench/harm/shop_table.py" "$build" "${SEED:-59}" >&2 ||
 		fail "shop_table.py failed"
-	install haproxy gunicorn iproute2 tini
+	install haproxy iproute2 tini
+	"$top/contrib/peers" gunicorn || fail "cannot install the peers"
 	rm -rf "$output"
 	log "the table, the decisions and Regent's reports will be in $output"
 	# shellcheck disable=SC2086 # CALL_GRAPH_FLAGS is a list of words.

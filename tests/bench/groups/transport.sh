@@ -18,7 +18,6 @@ transport_row() {
 group_transport() {
 	local part script=$top/tests/bench/cluster/bench_cluster.py
 	prepare regent regentd regent-agent tests/bench/cluster/agent_load_generator
-	install python3-cryptography
 	: >transport.out
 	: >baseline.out
 	for part in $(yes enforced | head -n "$rounds") reconnect storm agent_memory; do

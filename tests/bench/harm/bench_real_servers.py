@@ -36,7 +36,7 @@ sys.path.insert(0, str(HERE.parent / "containers"))
 import pods
 import yaml
 from compose import APP_PORT, PROJECT
-from harness import fake_node, namespaces
+from harness import fake_node, namespaces, peers
 from harness.docker_engine import DockerEngine
 from harness.fleet import OK, Fleet, Process, free_port, program, run_regent, wait_until, write
 from harness.kubelet import NODE_ADDRESS, KubeletCluster
@@ -315,7 +315,8 @@ class Pool(Service):
             "command": (
                 f"env FOLDER={self.folder} PORT={{port}} CORES={self.cores} "
                 f"CPU_SHARE={POOL_CPU_SHARE * self.scenario.get('cpu', 0)} "
-                f"{sys.executable} -m gunicorn --chdir={FILES} --bind=127.0.0.1:{{port}} "
+                f"PYTHONPATH={peers.peer('gunicorn')} {sys.executable} -m gunicorn "
+                f"--no-control-socket --chdir={FILES} --bind=127.0.0.1:{{port}} "
                 f"--threads={self.scenario['workers']} {self.application}"
             ).split(),
         }

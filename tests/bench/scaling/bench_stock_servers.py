@@ -38,8 +38,13 @@ import yaml
 from harness import peers
 from harness.fleet import OK, Fleet, free_port, run_regent, save_requests, wait_until, write
 
-PYTHON = "/usr/bin/python3"  # Only this interpreter finds Debian's modules.
-GUNICORN = (PYTHON, "-m", "gunicorn", "--bind=127.0.0.1:{port}", "stock_servers:wsgi")
+GUNICORN = (
+    "-m",
+    "gunicorn",
+    "--no-control-socket",
+    "--bind=127.0.0.1:{port}",
+    "stock_servers:wsgi",
+)
 SCRAPE_S = 15  # as in Debian's prometheus.yml
 START_S = 10  # A new replica gets calls after this time.
 WARM_S = 90  # The load runs for this long before `regent init`.
@@ -60,7 +65,7 @@ Server = collections.namedtuple(
 )
 SERVERS = {
     "gunicorn": Server((*GUNICORN, "--workers=2"), 2, 0.25, 5, 7),
-    "asyncio": Server((PYTHON, "stock_servers.py", "{port}", "3"), 3, 0.5, 5, 5),
+    "asyncio": Server(("stock_servers.py", "{port}", "3"), 3, 0.5, 5, 5),
     "slow": Server((*GUNICORN, "--threads=8"), 8, 8, 60, 1),
 }
 # These respond to scrapes at once, so that nothing at all shows their queue.
@@ -180,7 +185,8 @@ class Pool:
         env = {"PROMETHEUS_MULTIPROC_DIR": folder} if "gunicorn" in self.server.argv else {}
         env |= {"PORT": str(port), "SCRAPE_HOST": self.server.scrape_host}
         argv = (word.format(port=port) for word in self.server.argv)
-        self.replicas[port] = Replica(self.host.spawn(self.name, *argv, **env), time.monotonic())
+        process = self.host.spawn(self.name, *peers.python_command("gunicorn"), *argv, **env)
+        self.replicas[port] = Replica(process, time.monotonic())
 
     def reconcile(self):
         """Moves toward `size` replicas. A removed one runs until its calls have timed out."""

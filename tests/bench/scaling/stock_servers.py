@@ -53,7 +53,7 @@ def serve_asyncio(port, pool_size):
         begin, status = time.monotonic(), 200
         try:
             await asyncio.wait_for(pool.acquire(), POOL_TIMEOUT_S)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             status = 503
         else:
             try:

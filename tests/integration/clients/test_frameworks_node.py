@@ -5,12 +5,15 @@ import shutil
 import subprocess
 
 import pytest
-from harness.client_drivers import PEERS, Dependency, ScriptedAgent
+from harness import peers
+from harness.client_drivers import Dependency, ScriptedAgent
 from harness.fleet import SLOW, SOURCE, is_sanitized, wait_until
 
 LIBRARY = f"{SOURCE}/contrib/clients/node"
-TOOLS = f"{PEERS}/node-client-2/node_modules"
-AXIOS = f"{PEERS}/axios-1.21.1/node_modules/axios"
+
+
+def package(path: str) -> str:
+    return f"{peers.peer('node-client')}/node_modules/{path}"
 
 
 @pytest.fixture
@@ -18,15 +21,14 @@ def node(tmp_path):
     """Returns a function that runs Node.js among the examples, and returns the printed lines."""
     if is_sanitized():
         pytest.skip("a sanitizer does not affect these tests")
-    if not (shutil.which("node") and os.path.isdir(TOOLS) and os.path.isdir(AXIOS)):
-        pytest.skip("run contrib/peers node_client")
+    peers.installed("node")
     for name in os.listdir(f"{LIBRARY}/examples"):
         shutil.copyfile(f"{LIBRARY}/examples/{name}", tmp_path / name)
     (tmp_path / "node_modules").mkdir()
     for name, path in {
         "regent-client": LIBRARY,
-        "axios": AXIOS,
-        "@types": f"{TOOLS}/@types",
+        "axios": package("axios"),
+        "@types": package("@types"),
     }.items():
         (tmp_path / "node_modules" / name).symlink_to(path)
 
@@ -70,12 +72,12 @@ def test_axios(node):
 
 def test_typescript(node):
     node(
-        f"{TOOLS}/typescript/bin/tsc",
+        package("typescript/bin/tsc"),
         "--strict",
         "--module",
-        "node16",
+        "nodenext",
         "--lib",
-        "es2022",
+        "esnext",
         "--types",
         "node",
         "--skipLibCheck",

@@ -7,19 +7,19 @@ import subprocess
 import sys
 
 import pytest
-from harness.client_drivers import PEERS, Dependency, ScriptedAgent
+from harness import peers
+from harness.client_drivers import Dependency, ScriptedAgent
 from harness.fleet import SLOW, SOURCE, Process, http_get, is_sanitized, wait_until, write
 from harness.guide_reader import GuideReader
 
 LIBRARY = f"{SOURCE}/contrib/clients/python"
-FOLDERS = [f"{PEERS}/python-client-1", f"{PEERS}/python-frameworks-2"]
+FOLDERS = [peers.find("python-client"), peers.find("python-frameworks")]
 KEY = "eu/shop/circuit/payments"
 
 pytestmark = [
     pytest.mark.skipif(is_sanitized(), reason="a sanitizer does not affect these tests"),
     pytest.mark.skipif(
-        not all(map(os.path.isdir, FOLDERS)),
-        reason="run contrib/peers python_client python_frameworks",
+        not all(FOLDERS), reason="run contrib/peers python_client python_frameworks"
     ),
 ]
 

@@ -15,7 +15,7 @@ from harness import native_histogram
 from harness.fixtures import running_fleet
 from harness.fleet import HttpServer, Process, assert_always, code_blocks, free_port, http_get
 from harness.fleet import run_regent, wait_until, write
-from harness.peers import installed
+from harness.peers import installed, peer
 from harness.scrape_path import start_prometheus
 
 HTTP = "http_request_duration_seconds"
@@ -92,7 +92,10 @@ class Site:
 @contextlib.contextmanager
 def gunicorn(folder, port, app, command):
     write(folder, "app.py", app)
-    settings = f"export TMPDIR={folder} GUNICORN_CMD_ARGS='--bind 127.0.0.1:{port}'"
+    settings = (
+        f"export PYTHONPATH={peer('gunicorn')} PATH={peer('gunicorn')}/bin:$PATH TMPDIR={folder} "
+        f"GUNICORN_CMD_ARGS='--no-control-socket --bind 127.0.0.1:{port}'"
+    )
     argv = ["bash", "-c", f"cd {folder}; {settings}; {command.strip()}"]
     process = Process("gunicorn", argv, f"{folder}/gunicorn.log").start()
     try:
@@ -124,7 +127,7 @@ def callers(port):
 
 @pytest.mark.main_path
 def test_gunicorn_has_no_metrics_until_it_follows_the_guide(tmp_path):
-    installed("gunicorn")
+    peer("gunicorn")
     (shared,), (command,) = (code_blocks(GUIDE[0], kind, GUIDE[1]) for kind in ("python", "sh"))
     port, rule = free_port(), {"match": HTTP, "target": "scraped", "signal": "calls"}
     with contextlib.ExitStack() as stack:

@@ -100,6 +100,7 @@ def build_driver(language):
     for pattern in (
         "contrib/peers",
         "contrib/clients/**/*",
+        "tests/lockfiles/*-client*",
         "tests/integration/clients/drivers/**/*",
     ):
         for path in sorted(pathlib.Path(SOURCE).glob(pattern)):

@@ -1,8 +1,10 @@
 """Locates and runs the third-party programs (peers) that contrib/peers installs."""
 import contextlib
 import glob
+import hashlib
 import json
 import os
+import pathlib
 import pkgutil
 import shutil
 import sys
@@ -13,9 +15,15 @@ from harness.fleet import Process, http_get, wait_until, write
 
 
 def find(name):
-    """Returns the path of a peer, or None if it is not installed."""
+    """Returns the path of a peer, or None if it is not installed.
+
+    The folder of packages from PyPI or npm is named for the hash of their lock file. Any other
+    peer is named for its version.
+    """
     folder = os.environ.get("PEERS") or os.path.join(SOURCE, "build", "peers")
-    matches = sorted(glob.glob(os.path.join(folder, f"{name}-*")))
+    lock = next(pathlib.Path(SOURCE, "tests/lockfiles").glob(f"{name}.*"), None)
+    suffix = hashlib.sha256(lock.read_bytes()).hexdigest()[:8] if lock else "*"
+    matches = sorted(glob.glob(os.path.join(folder, f"{name}-{suffix}")))
     return os.path.abspath(matches[-1]) if matches else None
 
 
@@ -29,12 +37,17 @@ def installed(name):
     return shutil.which(name) or pytest.skip(f"{name} is not installed; run contrib/peers")
 
 
+def python_command(name: str) -> list[str]:
+    """Returns a command that runs Python with a peer's packages, or skips the test."""
+    return ["env", f"PYTHONPATH={peer(name)}", sys.executable]
+
+
 @contextlib.contextmanager
 def python_packages(name):
-    """Makes a peer's Python packages importable, in preference to the system's.
+    """Makes a peer's Python packages importable, in preference to those of the tests.
 
     Modules that are already imported under the same names are hidden meanwhile.
-    For example, pytest imports Debian's attrs, which is too old for some of them.
+    For example, two peers can pin different versions of one package.
     """
     folder = peer(name)
     provided = {module.name for module in pkgutil.iter_modules([folder])}

@@ -113,6 +113,7 @@ class Broker(contextlib.ExitStack):
                 exporter.http,
                 "--redis-url",
                 self.url,
+                PYTHONPATH=peers.peer("rq-exporter"),
             )
         else:
             self.run(

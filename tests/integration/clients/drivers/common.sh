@@ -6,10 +6,21 @@ here=$(cd "$(dirname "$0")" && pwd)
 language=${here##*/}
 top=$(realpath "$here/../../../../..")
 library=$top/contrib/clients/$language
-declare -A peer_versions=([python]=1 [node]=2 [java]=4)
-peer=$(realpath -m "${PEERS:-$top/build/peers}/$language-client-${peer_versions[$language]}")
+python=$top/tests/lib/bin/python3
+peers=$(realpath -m "${PEERS:-$top/build/peers}")
 out=$(realpath -m "${1:?usage: $0 OUT}")
 mkdir -p "$out"
+
+# locked_folder FILE: prints the folder in which contrib/peers installs a file of tests/lockfiles.
+locked_folder() {
+	echo "$peers/${1%.*}-$(sha256sum <"$top/tests/lockfiles/$1" | cut -c -8)"
+}
+
+case $language in
+python) peer=$(locked_folder python-client.txt) ;;
+node) peer=$(locked_folder node-client.json) ;;
+java) peer=$peers/java-client-4 ;;
+esac
 
 # require PROGRAM...: exits with 77 unless the programs and the language's peer exist.
 require() {

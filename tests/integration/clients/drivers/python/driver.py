@@ -19,7 +19,7 @@ ERRORS = {
     regent.ConcurrencyLimitError: "limit",
     regent.CallTimeoutError: "timeout",
     requests.Timeout: "timeout",
-    asyncio.TimeoutError: "canceled",
+    TimeoutError: "canceled",
     requests.RequestException: "error",
 }
 clock, events = [0], {}
