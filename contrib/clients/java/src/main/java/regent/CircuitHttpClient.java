@@ -10,7 +10,6 @@ import java.net.ProxySelector;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpConnectTimeoutException;
-import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.PushPromiseHandler;
@@ -132,14 +131,10 @@ final class CircuitHttpClient extends HttpClient {
     } else if (limit == Call.UNLIMITED) {
       return request;
     }
-    HttpRequest.Builder copy = HttpRequest.newBuilder(uri)
-        .method(request.method(), request.bodyPublisher().orElseGet(BodyPublishers::noBody))
-        .expectContinue(request.expectContinue());
-    if (limit != Call.UNLIMITED) { // Before Java 16, only this closes an abandoned connection.
+    HttpRequest.Builder copy = HttpRequest.newBuilder(request, (name, value) -> true).uri(uri);
+    if (limit != Call.UNLIMITED) { // A retry has only the rest of the request's own timeout.
       copy.timeout(Duration.ofMillis(Call.toMillis(limit)));
     }
-    request.version().ifPresent(copy::version);
-    request.headers().map().forEach((name, values) -> values.forEach(v -> copy.header(name, v)));
     return copy.build();
   }
 

@@ -101,7 +101,7 @@ final class Threads {
   }
 
   /**
-   * Returns a future of {@code HttpClient.sendAsync} whose failure closes the connection. Java 17
+   * Returns a future of {@code HttpClient.sendAsync} whose failure closes the connection. Java 25
    * leaves it open after a malformed response, and only an incomplete future can cancel it.
    */
   static <T> CompletableFuture<T> closeOnFailure(CompletableFuture<T> exchange) {

@@ -50,11 +50,9 @@ final class Verdict {
   }
 
   private static Verdict of(Object value) {
-    if (value instanceof HttpResponse) {
-      var response = (HttpResponse<?>) value;
+    if (value instanceof HttpResponse<?> response) {
       return of(response.statusCode(), response.headers().firstValue("Retry-After"));
-    } else if (value instanceof ResponseInfo) {
-      var response = (ResponseInfo) value;
+    } else if (value instanceof ResponseInfo response) {
       return of(response.statusCode(), response.headers().firstValue("Retry-After"));
     }
     try { // OkHttp is an optional dependency.
