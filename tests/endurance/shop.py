@@ -13,6 +13,7 @@ import pathlib
 import re
 import shlex
 import shutil
+import sys
 
 import yaml
 from harness import SOURCE, peers
@@ -24,8 +25,9 @@ NODES = {"eu": "eu-1", "us": "us-1"}  # by region
 TOOLS_HOST = "prometheus"  # It also runs Redis, RQ's exporter and the webhook.
 MACHINES = [*CONTROLLERS, *NODES.values(), TOOLS_HOST]
 
-PYTHON_PEERS = ["python-frameworks", "queue-workers"]
-PYTHON = "env PYTHONPATH=/opt/apps:/opt/python-frameworks:/opt/queue-workers python3"
+PYTHON_PEERS = ["python-frameworks", "queue-workers", "rq-exporter"]
+PYTHON_ENV = "env PATH=/opt/python/bin:/usr/bin LD_LIBRARY_PATH=/opt/python/lib"
+PYTHON = f"{PYTHON_ENV} PYTHONPATH=/opt/apps:/opt/python-frameworks:/opt/queue-workers python3"
 REDIS_URL = f"redis://{TOOLS_HOST}"
 AGENT_CONFIG = "/etc/regent/regent-agent.yaml"
 
@@ -214,6 +216,7 @@ class Shop:
         for name in PYTHON_PEERS:
             shutil.copytree(peers.peer(name), opt / name)
         self.hosts.run(f"python3 -m compileall -q {opt}")  # The machines cannot write to /opt.
+        shutil.copytree(sys.base_prefix, opt / "python", symlinks=True)
 
     def install_tools(self):
         scrape = {"job_name": "rq", "static_configs": [{"targets": ["127.0.0.1:9726"]}]}
@@ -221,7 +224,8 @@ class Shop:
         write(self.hosts.opt, "prometheus.yml", json.dumps(config))
         self.start_unit(TOOLS_HOST, "redis", "redis-server --protected-mode no --dir /tmp")
         self.wait_for(TOOLS_HOST, "redis-cli sadd rq:queues rq:queue:mail")
-        self.start_unit(TOOLS_HOST, "exporter", f"{PYTHON} -m rq_exporter")
+        exporter = f"{PYTHON_ENV} PYTHONPATH=/opt/rq-exporter python3 -m rq_exporter"
+        self.start_unit(TOOLS_HOST, "exporter", exporter)
         self.start_unit(TOOLS_HOST, "prometheus", "prometheus --config.file /opt/prometheus.yml")
         self.start_unit(TOOLS_HOST, "pager", f"{PYTHON} /opt/apps/pager.py")
 

@@ -21,7 +21,7 @@ import pods
 from compose import APP_PORT, PROJECT
 from figures import row
 from harness import namespaces
-from harness.docker_engine import DockerEngine
+from harness.docker_engine import PYTHON, DockerEngine
 from harness.fleet import Fleet, wait_until
 from harness.kubelet import KubeletCluster
 
@@ -53,7 +53,7 @@ def start_testbed(output, *controller_flags):
 def create_workers(cluster, name, count):
     """Creates a Deployment of idle workers, and returns its path."""
     spec = copy.deepcopy(pods.POD_SPEC)
-    command = ["/usr/bin/python3", "-IS", "/apps/worker_app.py"]
+    command = [PYTHON, "-IS", "/apps/worker_app.py"]
     spec["containers"][0].update(command=command, resources={})
     template = {"metadata": {"labels": {"app": name}}, "spec": spec}
     return cluster.deployment(PROJECT, name, count, template=template)

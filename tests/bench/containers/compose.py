@@ -12,7 +12,7 @@ import threading
 import time
 
 from harness import peers, scrape_path
-from harness.docker_engine import IMAGE, SOCKET
+from harness.docker_engine import IMAGE, PYTHON, PYTHON_HOME, SOCKET
 from harness.fleet import Process, http_get, wait_until, write
 from harness.namespaces import run
 from schedule import BASE_NEED, TOMCAT_THREADS, UTILIZATION, WORKERS
@@ -30,12 +30,12 @@ SURGE = 0.25  # A deployment replaces this share of the replicas at a time, as i
 Server = collections.namedtuple("Server", "command stop_signal has_metrics")
 SERVERS = {
     "fastapi": Server(
-        "exec /usr/bin/python3 -m uvicorn --host=0.0.0.0 --no-access-log fastapi_app:app",
+        f"exec {PYTHON} -m uvicorn --host=0.0.0.0 --no-access-log fastapi_app:app",
         "SIGTERM",
         True,
     ),
     "gunicorn": Server(
-        "PROMETHEUS_MULTIPROC_DIR=/tmp exec /usr/bin/python3 -m gunicorn "
+        f"PROMETHEUS_MULTIPROC_DIR=/tmp exec {PYTHON} -m gunicorn --no-control-socket "
         f"--bind=:{APP_PORT} --workers={WORKERS} --preload gunicorn_app:app",
         "SIGTERM",
         True,
@@ -170,7 +170,7 @@ class ComposeProject:
             peers.peer("web-servers"): "/packages",
             jars: "/jars",
             classes: "/classes",
-            **{path: path for path in ("/usr", *glob.glob("/etc/java*"))},
+            **{path: path for path in ("/usr", PYTHON_HOME, *glob.glob("/etc/java*"))},
         }
 
     async def add(self, service, name, replicas):

@@ -3,22 +3,24 @@ import itertools
 import time
 
 from compose import APP_PORT, APPS, PROJECT
-from harness.docker_engine import IMAGE
+from harness.docker_engine import IMAGE, PYTHON, PYTHON_HOME
 from schedule import POD_CALL_CPU_S, POD_CORES
 from workload import Size, Workload
 
 REPLICAS_MIN, REPLICAS_MAX = 2, 16  # for Regent and for the HPA
-MOUNTS = {"usr": "/usr", "apps": APPS}
+MOUNTS = {"/usr": "/usr", PYTHON_HOME: PYTHON_HOME, "/apps": APPS}  # by path in the container
 POD_SPEC = {
     "automountServiceAccountToken": False,
     # The server ignores SIGTERM, so it finishes its calls during this time.
     "terminationGracePeriodSeconds": 5,
-    "volumes": [{"name": name, "hostPath": {"path": path}} for name, path in MOUNTS.items()],
+    "volumes": [
+        {"name": f"v{i}", "hostPath": {"path": path}} for i, path in enumerate(MOUNTS.values())
+    ],
     "containers": [
         {
             "name": "app",
             "image": IMAGE,
-            "command": ["/usr/bin/python3", "-IS", "/apps/cpu_app.py", str(POD_CALL_CPU_S)],
+            "command": [PYTHON, "-IS", "/apps/cpu_app.py", str(POD_CALL_CPU_S)],
             "resources": {"limits": {"cpu": str(POD_CORES)}},  # The request equals the limit.
             "startupProbe": {
                 "tcpSocket": {"port": APP_PORT},
@@ -26,7 +28,8 @@ POD_SPEC = {
                 "failureThreshold": 60,
             },
             "volumeMounts": [
-                {"name": name, "mountPath": f"/{name}", "readOnly": True} for name in MOUNTS
+                {"name": f"v{i}", "mountPath": path, "readOnly": True}
+                for i, path in enumerate(MOUNTS)
             ],
         }
     ],

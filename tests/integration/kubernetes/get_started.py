@@ -16,7 +16,6 @@ import pathlib
 import re
 import ssl
 import sys
-import sysconfig
 import tempfile
 import time
 
@@ -38,10 +37,10 @@ def start_cluster(logs, regent_image):
         map(pathlib.Path.read_text, pathlib.Path(SOURCE).glob("deploy/sample-shop/*"))
     )
     envoy_image, python_image = sorted(set(re.findall(r" image: (\S+)", manifests)))
-    engine, library = DockerEngine(logs).start(), sysconfig.get_path("stdlib")
+    engine = DockerEngine(logs).start()
     import_regent_image(regent_image)
     import_envoy_image(envoy_image)
-    engine.import_image(python_image, ["/usr/bin/python3"], folders={library: library})
+    engine.import_image(python_image, has_python=True)
     images = [regent_image, envoy_image, python_image]
     cluster = MultiNodeCluster(tempfile.mkdtemp(), logs, images, caches_dns=False).start()
     cluster.start_metrics_server()

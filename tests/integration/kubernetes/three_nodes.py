@@ -21,13 +21,14 @@ import json
 import os
 import pathlib
 import shutil
+import string
 import sys
 import tempfile
 import threading
 import time
 
 from harness import fake_node, namespaces
-from harness.docker_engine import DockerEngine
+from harness.docker_engine import PYTHON, PYTHON_HOME, DockerEngine
 from harness.fleet import (
     BUILD,
     CRASHED,
@@ -222,7 +223,8 @@ class Calls(Background):
     def __init__(self, cluster):
         self.cluster, self.answers = cluster, []  # [(node, "paid" or "rejected")]
         manifests = pathlib.Path(__file__).with_name("three_nodes_shop.yaml").read_text()
-        cluster.kubectl("apply", "-f", "-", stdin=manifests.replace("$SOURCE", SOURCE))
+        paths = {"SOURCE": SOURCE, "PYTHON": PYTHON, "PYTHON_HOME": PYTHON_HOME}
+        cluster.kubectl("apply", "-f", "-", stdin=string.Template(manifests).safe_substitute(paths))
         super().__init__(0.5)
 
     def step(self):

@@ -40,7 +40,7 @@ spec:
       containers:
       - name: cart
         image: localhost/base:1
-        command: [/usr/bin/python3, /app/cart.py]
+        command: [$PYTHON, /app/cart.py]
         resources: {requests: {cpu: 50m}}
         readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 3}
         env:
@@ -52,6 +52,7 @@ spec:
         - {name: app, mountPath: /app}
         - {name: library, mountPath: /library, readOnly: true}
         - {name: usr, mountPath: /usr, readOnly: true}
+        - {name: python, mountPath: $PYTHON_HOME, readOnly: true}
       volumes:
       - name: regent
         projected:
@@ -60,6 +61,7 @@ spec:
       - {name: app, configMap: {name: cart}}
       - {name: library, hostPath: {path: $SOURCE/contrib/clients/python}}
       - {name: usr, hostPath: {path: /usr}}
+      - {name: python, hostPath: {path: $PYTHON_HOME}}
 ---
 apiVersion: regent.example/v1alpha1
 kind: ScalingTarget

@@ -10,7 +10,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sysconfig
 import time
 
 import pytest
@@ -34,7 +33,8 @@ CYCLE_S = 180
 def build_regent_image(folder):
     dockerfile = pathlib.Path(SOURCE, "deploy/Dockerfile").read_text().replace("\\\n", "")
     runtime = re.search(r" AS runtime\n(.*?)^FROM", dockerfile, re.M | re.S)[1]
-    write(folder, "plugin", "#!/usr/bin/python3\nfrom regent_plugins.docker import main\nmain()\n")
+    plugin = "#!/usr/local/bin/python3\nfrom regent_plugins.docker import main\nmain()\n"
+    write(folder, "plugin", plugin)
     os.chmod(f"{folder}/plugin", 0o755)
     lines = [
         "FROM programs",
@@ -50,23 +50,22 @@ def build_regent_image(folder):
 @pytest.fixture(scope="module", autouse=True)
 def engine(tmp_path_factory):
     haproxy = shutil.which("haproxy", path="/usr/sbin") or peers.installed("haproxy")
-    python = {sysconfig.get_path("stdlib"): sysconfig.get_path("stdlib")}
     with isolated_engine(CPU_WEIGHT) as env, pytest.MonkeyPatch.context() as patch:
         for name, value in env.items():
             patch.setenv(name, value)
         add = DockerEngine.import_image
-        add(SERVICES["shop"]["image"], ["/usr/bin/python3", "sh", "touch"], folders=python)
+        add(SERVICES["shop"]["image"], ["sh", "touch"], has_python=True)
         add(SERVICES["proxy"]["image"], [haproxy], changes=["USER 99"])
         add(
             "programs",
-            [*map(program, ("regent", "regentd", "regent-agent")), "/usr/bin/python3"]
+            [*map(program, ("regent", "regentd", "regent-agent"))]
             + ["sh", "curl", "grep", "install", "od", "touch", "tr"],
             folders={
-                **python,
                 "/plugins": PACKAGE,
                 "/packages": peers.peer("python-docker"),
                 "/packages/yaml": os.path.dirname(yaml.__file__),
             },
+            has_python=True,
         )
         build_regent_image(tmp_path_factory.mktemp("image"))
         yield

@@ -1,7 +1,7 @@
 """A real Docker Engine with Compose, for a script that has called namespaces.enter().
 
 `contrib/peers docker docker_engine` installs it. There is no registry: the only image can just
-sleep, and a container gets its programs by mounting the machine's /usr read-only.
+sleep, and a container gets its programs by mounting the machine's /usr or PYTHON_HOME read-only.
 
 A pytest test stays outside of the namespaces, and uses isolated_engine().
 """
@@ -15,6 +15,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import sysconfig
 import tarfile
 import tempfile
 
@@ -28,6 +29,9 @@ IMAGE = "localhost/base:1"
 SHELL_IMAGE = "localhost/shell:1"  # Only isolated_engine() has it.
 SLEEP_COMMAND = 'CMD ["/bin/sleep", "infinity"]'
 SOCKET = "/run/docker.sock"
+# The interpreter of the tests, outside of their virtual environment. It may find its libraries by
+# absolute paths, so a container has it at the same path.
+PYTHON, PYTHON_HOME = os.path.realpath(sys.executable), os.path.realpath(sys.base_prefix)
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
 CNI_FOLDER = "/run/cni-networks"
 CONTAINERS_CPU_WEIGHT = 2  # By default, all containers together have the weight of one process.
@@ -75,26 +79,39 @@ class DockerEngine:
         return self
 
     @staticmethod
-    def import_image(name=IMAGE, programs=(), files=(), changes=(SLEEP_COMMAND,), folders=()):
+    def import_image(
+        name=IMAGE, programs=(), files=(), changes=(SLEEP_COMMAND,), folders=(), has_python=False
+    ):
         """Creates an image from programs of this machine, with the links of a merged /usr.
 
         `files` maps further paths to their text, and `changes` has Dockerfile instructions. `folders`
         maps paths to folders of this machine, whose shared objects also get their libraries.
+        `has_python` adds PYTHON and its standard library, with the link /usr/local/bin/python3.
         """
-        programs = list(map(shutil.which, ("sleep", *programs)))
-        modules = [so for each in dict(folders).values() for so in glob.glob(f"{each}/*/*.so")]
-        libraries = re.findall(r"(/\S+) \(0x", run("ldd", *programs, *modules))
+        programs = map(shutil.which, ("sleep", *programs))
+        programs = {f"/usr/bin/{os.path.basename(file)}": file for file in programs}
+        folders = dict(folders)
+        if has_python:
+            library = os.path.realpath(sysconfig.get_path("stdlib"))
+            programs[PYTHON], folders[library] = PYTHON, library
+        modules = [so for each in folders.values() for so in glob.glob(f"{each}/*/*.so")]
+        libraries = re.findall(r"(/\S+) \(0x", run("ldd", *programs.values(), *modules))
         with tempfile.TemporaryDirectory() as scratch:
             tar = tarfile.open(path := f"{scratch}/image.tar", "w")
-            for entry in filter(os.path.exists, ("/bin", "/sbin", "/lib", "/lib64", "/tmp")):
+            # The cache finds libraries outside of /usr/lib, such as the runtime of a newer GCC.
+            entries = "/bin", "/sbin", "/lib", "/lib64", "/tmp", "/etc/ld.so.cache"
+            for entry in filter(os.path.exists, entries):
                 tar.add(entry, recursive=False)
-            for file in programs:
-                tar.add(os.path.realpath(file), f"/usr/bin/{os.path.basename(file)}")
-            for file in set(libraries):
-                tar.add(os.path.realpath(file), "/usr" + file.removeprefix("/usr"))
+            for target, file in programs.items():
+                tar.add(os.path.realpath(file), target)
+            for file in set(map(os.path.normpath, libraries)):
+                tar.add(os.path.realpath(file), re.sub("^/lib", "/usr/lib", file))
+            if has_python:
+                os.symlink(PYTHON, link := f"{scratch}/python3")
+                tar.add(link, "/usr/local/bin/python3")
             for file, text in dict(files).items():
                 tar.add(write(scratch, "file", text), file)
-            for target, folder in dict(folders).items():
+            for target, folder in folders.items():
                 tar.add(folder, target)
             tar.close()
             run("docker", "import", *(f"--change={each}" for each in changes), path, name)
