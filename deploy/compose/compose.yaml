@@ -41,7 +41,7 @@ services:
 
   # This is the service that Regent scales.
   shop:
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, /app/shop.py]
     volumes: [./sample:/app:ro]
     scale: 2
@@ -58,14 +58,14 @@ services:
       retries: 2
 
   payments:
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, /app/payments.py]
     volumes: [./sample:/app:ro]
     init: true
 
   # The load generator raises and lowers the load, and causes an outage of payments.
   load:
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, -u, /app/load.py]
     volumes: [./sample:/app:ro]
     init: true

@@ -80,7 +80,7 @@ spec:
       securityContext: {runAsUser: 65532}
       containers:
       - name: envoy
-        image: envoyproxy/envoy:v1.39.3
+        image: envoyproxy/envoy:v1.40.2
         command: [envoy, -c, /config/envoy.yaml, --concurrency, "1", --log-level, warn]
         resources: {requests: {cpu: 50m}}
         readinessProbe: {httpGet: {path: /ready, port: 9901}, periodSeconds: 2}

@@ -65,7 +65,7 @@ spec:
       securityContext: {runAsUser: 65532}
       containers:
       - name: web
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, /app/server.py]
         resources: {requests: {cpu: 50m}}
         volumeMounts: [{name: programs, mountPath: /app}]
@@ -93,7 +93,7 @@ spec:
       securityContext: {runAsUser: 65532}
       containers:
       - name: cart
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [python3, /app/server.py]
         resources: {requests: {cpu: 20m}}
         startupProbe: {tcpSocket: {port: 8000}, periodSeconds: 1, failureThreshold: 60}
@@ -121,7 +121,7 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
       - name: client
-        image: python:3.13-slim
+        image: python:3.15-slim
         command: [sleep, infinity]
         resources: {requests: {cpu: 20m}}
         volumeMounts: [{name: programs, mountPath: /app}]
