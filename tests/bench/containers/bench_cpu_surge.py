@@ -17,6 +17,7 @@ the finished trials. These files in the output directory are kept up to date:
     logs/                    the logs of Kubernetes and of the chart's pods
 """
 import asyncio
+import contextlib
 import json
 
 from cpu_surge.chart import Chart
@@ -101,7 +102,8 @@ class Testbed(Runner):
         self.chart.cluster.save_pod_logs("regent")
 
     async def run(self):
-        async with await asyncio.get_running_loop().create_server(Download, GATEWAY, DOWNLOAD_PORT):
+        server = await asyncio.get_running_loop().create_server(Download, GATEWAY, DOWNLOAD_PORT)
+        with contextlib.closing(server):  # `async with` would wait for the pods' connections.
             await super().run()
 
 

@@ -129,7 +129,8 @@ class BehindEnvoy(Flooded):
         assert generated.code == OK, generated
         source = {"service_name": "pool", "eds_config": {"path_config_source": {"path": endpoints}}}
         cluster = f"type: EDS\n    eds_cluster_config: {json.dumps(source)}"
-        path = write(self.folder, "envoy.yaml", re.sub("type: STATIC", cluster, generated.out, 1))
+        config = re.sub("type: STATIC", cluster, generated.out, count=1)
+        path = write(self.folder, "envoy.yaml", config)
         self.proxy.argv = [peers.peer("envoy"), "-c", path, "--concurrency", "1"]
         self.proxy.argv += ["--disable-hot-restart", "-l", "warn"]
         self.proxy.start()

@@ -24,7 +24,7 @@ CHAT_MESSAGES, CHAT_PAUSE_S = 18, 10
 async def load_page(session, path):
     """Returns whether the page was served."""
     work_s = MEAN_WORK_S * random.uniform(0.5, 1.5)
-    with contextlib.suppress(aiohttp.ClientError, asyncio.TimeoutError):
+    with contextlib.suppress(aiohttp.ClientError, TimeoutError):
         async with session.get(f"{path}?work_s={work_s:.3f}", timeout=TIMEOUT) as response:
             return response.ok
     return False
@@ -33,7 +33,7 @@ async def load_page(session, path):
 async def chat(session, path):
     """Returns whether the WebSocket has worked. A scale-in may end it early."""
     echoes = 0
-    with contextlib.suppress(aiohttp.ClientError, asyncio.TimeoutError):
+    with contextlib.suppress(aiohttp.ClientError, TimeoutError):
         async with session.ws_connect(path) as socket:
             while echoes < CHAT_MESSAGES:
                 await socket.send_str("hello")

@@ -23,7 +23,7 @@ async def page(request):
         try:
             async with request.app["session"].get(CHECKOUT_URL) as response:
                 return web.Response(status=200 if response.ok else 502)
-        except (aiohttp.ClientError, asyncio.TimeoutError):
+        except (aiohttp.ClientError, TimeoutError):
             return web.Response(status=504)
 
 

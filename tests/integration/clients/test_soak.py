@@ -32,7 +32,7 @@ HEAPS = {
 # Node's own fetch keeps about 20 KB for each origin as long as its dispatcher lives.
 RENEW_DISPATCHER = """
 setInterval(() => {
-  const key = Symbol.for('undici.globalDispatcher.1');
+  const key = Symbol.for('undici.globalDispatcher.2');
   const old = globalThis[key];
   if (!old) return;
   globalThis[key] = new old.constructor();

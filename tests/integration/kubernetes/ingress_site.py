@@ -143,7 +143,7 @@ class Proxy:
 async def call(address, port, path, timeout_s=CLIENT_TIMEOUT_S):
     """Returns the status of a call, or 0 if the client has given up."""
     reader, writer = await asyncio.open_connection(address, port)
-    with contextlib.closing(writer), contextlib.suppress(asyncio.TimeoutError, IndexError):
+    with contextlib.closing(writer), contextlib.suppress(TimeoutError, IndexError):
         writer.write(f"GET {path} HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n".encode())
         return int((await asyncio.wait_for(reader.read(), timeout_s)).split()[1])
     return 0
@@ -234,7 +234,8 @@ class Service:
             self.reports_to.outcomes(*rows)
 
     async def run(self):
-        async with await asyncio.start_server(self.serve, "127.0.0.1", self.port, backlog=1000):
+        server = await asyncio.start_server(self.serve, "127.0.0.1", self.port, backlog=1000)
+        with contextlib.closing(server):  # `async with` would wait for the proxy's connections.
             await asyncio.gather(*map(self.send_calls, ("costly", "cheap", "hang_up", "direct")))
 
 
