@@ -16,8 +16,7 @@ m4_define([REGENT_REQUIRE_COMPILER], [
 #error The compiler is too old.
 #endif
 int supported;]])], [AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])
-		AC_MSG_ERROR([Regent needs GCC 16 or later, or clang 22 or later, but $2 is \
-`$2 --version 2>&1 | sed 1q`: name another compiler in $3])])
+		AC_MSG_ERROR([$2 is too old: set $3 to GCC 16 or later, or clang 22 or later])])
 	AC_LANG_POP([$1])])
 AC_PROG_CC
 REGENT_REQUIRE_COMPILER([C], [$CC], [CC])
