@@ -55,7 +55,8 @@ def analyze(top, bodies):
     (top / "configure.ac").write_text(CONFIGURE_AC)
     sources = " ".join(f"src/toy/{name}" for name in bodies)
     (top / "Makefile.am").write_text(
-        f"AM_CPPFLAGS = -I{TOP}/src\nEXTRA_PROGRAMS = toy\ntoy_SOURCES = {sources}\n"
+        f"AM_CPPFLAGS = -I{TOP}/src\nAM_CFLAGS = -std=c23\n"
+        f"EXTRA_PROGRAMS = toy\ntoy_SOURCES = {sources}\n"
     )
     (top / "src/toy").mkdir(parents=True)
     for name, body in bodies.items():
