@@ -155,7 +155,7 @@ apply_object(struct patcher *p, struct str token, struct value *v)
 {
 	const struct value key = value_string(token), *found;
 	struct value child;
-	bool last = p->path.len == 0;
+	bool last = p->path.len == 0, removes_key = last && p->op == OP_REMOVE;
 	struct value_pair *pairs;
 	size_t at, n = 0;
 	enum err e;
@@ -174,7 +174,7 @@ apply_object(struct patcher *p, struct str token, struct value *v)
 	} else {
 		child = p->value;
 	}
-	if (!last || p->op != OP_REMOVE) {
+	if (!removes_key) {
 		*v = value_object_with(p->arena, *v, key, child);
 		return OK;
 	}

@@ -212,7 +212,7 @@ write_scalar(struct writer *w, const struct ast_term *term)
 	/* A number written as .5 keeps that form. */
 	zero = term->is_raw ? memchr(text.data, '0', text.len) : NULL;
 	for (size_t i = 0; i < text.len; i++)
-		if (text.data + i != zero)
+		if (zero == NULL || text.data + i != zero)
 			buf_add_byte(w->out, text.data[i]);
 	buf_fini(&text);
 }
