@@ -52,7 +52,7 @@ CASES = [
 def _java(tmp_path_factory):
     """Compiles the client and returns the command that runs it."""
     if not (shutil.which("javac") and shutil.which("java")):
-        pytest.skip("no JDK is installed; on Debian, install default-jdk-headless")
+        pytest.skip("Java 25 is not installed")
     classes = str(tmp_path_factory.mktemp("java"))
     subprocess.run(
         ["javac", "-d", classes, os.path.join(HERE, "Client.java")], timeout=300, check=True
