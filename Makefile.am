@@ -41,7 +41,8 @@ regentinclude_HEADERS = include/regent/rego.h include/regent/version.h
 
 # Link flags per subsystem: its own library, followed by those that it uses.
 BASE_LIBS = src/base/libbase.la $(CRYPTO_LIBS) -lpthread -lm
-VALUE_LIBS = src/value/libvalue.la $(MSGPACK_LIBS) $(YAML_LIBS) $(MPFR_LIBS) $(GMP_LIBS) $(BASE_LIBS)
+# `value` compiles the templates in msgpack-c's headers, and needs none of its symbols.
+VALUE_LIBS = src/value/libvalue.la $(YAML_LIBS) $(MPFR_LIBS) $(GMP_LIBS) $(BASE_LIBS)
 API_LIBS = src/api/libapi.la $(VALUE_LIBS)
 NET_LIBS = src/net/libnet.la $(TLS_LIBS) $(NGHTTP2_LIBS) $(ZLIB_LIBS) $(UV_LIBS) \
 	$(MICROHTTPD_LIBS) $(CURL_LIBS) $(NNG_LIBS) $(API_LIBS)

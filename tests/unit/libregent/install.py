@@ -194,6 +194,13 @@ def library_can_be_loaded_with_dlopen(prefix):
         run_ok(sys.executable, "-c", "import ctypes, sys; ctypes.CDLL(sys.argv[1])", library)
 
 
+def library_loads_nothing_that_it_does_not_use(prefix):
+    """libtool puts --as-needed after the libraries, and only Debian's GCC has it by default."""
+    if "-fsanitize" not in variable("DEV_CFLAGS"):
+        done = run("ldd", "--unused", os.path.join(prefix.path, "lib", "libregent.so"))
+        assert done.returncode == 0, done.stdout
+
+
 def symbols_are_those_of_the_headers(prefix):
     with open(os.path.join(prefix.path, "include", "regent", "rego.h"), encoding="utf-8") as file:
         text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
@@ -223,6 +230,7 @@ TESTS = [
     static_library_hides_internal_symbols,
     examples_build_and_run,
     library_can_be_loaded_with_dlopen,
+    library_loads_nothing_that_it_does_not_use,
     symbols_are_those_of_the_headers,
     manual_names_every_function,
 ]
