@@ -189,7 +189,11 @@ class Targets:
             return {key: metrics.get(key) for key in expected}
 
         # A sample has up to four streams, and its recorded calls took up to 212 ms.
-        wait_until(lambda: read() == pytest.approx(expected, rel=0.07), 60, read)
+        wanted = {
+            key: None if value is None else pytest.approx(value, rel=0.07)
+            for key, value in expected.items()
+        }
+        wait_until(lambda: read() == wanted, 60, read)
 
     def await_output(self, pattern, *command):
         def read():
