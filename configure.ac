@@ -16,7 +16,8 @@ m4_define([REGENT_REQUIRE_COMPILER], [
 #error The compiler is too old.
 #endif
 int supported;]])], [AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])
-		AC_MSG_ERROR([$2 is too old: set $3 to GCC 16 or later, or clang 22 or later])])
+		AC_MSG_ERROR([$2 is too old, or cannot compile $1 (see config.log):
+set $3 to GCC 16 or later, or clang 22 or later])])
 	AC_LANG_POP([$1])])
 AC_PROG_CC
 REGENT_REQUIRE_COMPILER([C], [$CC], [CC])

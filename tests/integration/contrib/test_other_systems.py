@@ -109,6 +109,7 @@ def test_without_an_engine_the_reason_and_the_command_are_printed(
     [
         ("contrib/demo", {}, ["GCC 16"]),
         ("contrib/demo", {"gcc": "echo 12"}, ["GCC 16"]),
+        ("contrib/demo", {"gcc": "echo clang 19.1.7"}, ["clang 22"]),
         ("contrib/check", {"gcc": "echo 9.5.0", "python3.15": "echo Python 3.15.0"}, ["GCC 16"]),
         ("contrib/check", {"gcc": "echo 16", "python3": "echo Python 3.13.5"}, ["Python 3.15"]),
         ("contrib/check", {"gcc": "echo 14", "python3.15": "exit 127"}, ["GCC 16", "Python 3.15"]),
@@ -131,6 +132,7 @@ def test_ci_names_the_toolchains_of_the_clients_before_it_installs_anything(chec
         "go": "echo go version go1.9.7 linux/amd64",
         "javac": "echo javac 25",
         "mvn": "echo 'Apache Maven 3.9.16 (abc)'; echo Java version: 25.0.3",
+        "micromamba": r"printf '\033[1m2.9.0\n'",
     }
     result = run(checkout, ["contrib/check", "--ci"], tools, "13.1")
     needed = re.findall(r"Regent needs (.*?),", result.stderr)

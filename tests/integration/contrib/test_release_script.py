@@ -24,6 +24,7 @@ run:*" tar -x") cat >/dev/null ;;
 esac"""
 STUBS = {
     "bin/id": "echo 0",
+    "bin/micromamba": "echo 2.0.0",
     "contrib/setup": "",
     "contrib/lib/debian-root": DEBIAN_ROOT,
     "contrib/lib/deb/package_tests": 'cd "$1" && echo tested *',
