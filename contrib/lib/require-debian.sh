@@ -68,8 +68,11 @@ require_debian() {
 	1[23] | 1[23].*)
 		# shellcheck disable=SC2086 # TOOLCHAINS is a list.
 		! require_toolchains $1 || return 0
-		echo "contrib/toolchains installs GCC and Python: see its --help." >&2
-		reason="$4 cannot run with the toolchains on PATH."
+		cat >&2 <<-'END'
+			To build on this machine, install micromamba (https://mamba.readthedocs.io), and run:
+			  contrib/toolchains ~/.local && export PATH=~/.local/bin:$PATH
+		END
+		reason="Until then, $4 needs a container."
 		;;
 	*) reason="$4 needs Debian 12 or 13." ;;
 	esac
