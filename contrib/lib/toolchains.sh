@@ -43,6 +43,7 @@ require_toolchains() {
 		java) require_version Java 25 javac -version ;;
 		maven) require_version Maven 3.10 mvn -B --version ;;
 		node) require_version Node.js 26 node --version ;;
+		rust) require_version Rust 1.100 cargo --version ;;
 		micromamba) require_version micromamba 2 micromamba --version ;;
 		*) echo "unknown toolchain $toolchain" >&2 && false ;;
 		esac || has_toolchains=false

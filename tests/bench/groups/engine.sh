@@ -9,7 +9,7 @@ ENGINE_POLICIES=(scaling api_access secret_access firewall storage_config vm_con
 	record_access resource_sharing role_check deploy_hours image_layers)
 
 prepare_rust() {
-	command -v cargo >/dev/null || install cargo
+	require rust
 	log "building peer regorus"
 	CARGO_TARGET_DIR=$PEERS/rust cargo build -q --release --locked --manifest-path \
 		"$top/tests/bench/engine/rust/Cargo.toml" >&2 || fail "cannot build peer regorus"

@@ -37,6 +37,7 @@ ACTION = ".github/actions/toolchains/action.yml"
         ("Maven", ACTION, r"version=(3\.\d+)"),
         ("Node.js", "contrib/clients/node/package.json", r'"node": ">=(\d+)'),
         ("Node.js", ACTION, r'node-version: "(.*)"'),
+        ("Rust", "tests/bench/engine/rust/Cargo.toml", r'rust-version = "(.*)"'),
         *((name, "CONTRIBUTING.md", name + r"\s(\d+(?:\.\d+)?)") for name in REQUIRED),
     ],
 )
