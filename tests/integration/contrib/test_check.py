@@ -211,7 +211,7 @@ def test_tests_of_the_next_build_do_not_wait_for_the_slowest_test(toy, tmp_path)
 
 def test_wall_and_cpu_time_of_each_test_are_recorded(toy):
     # RLIMIT_CPU counts sampled ticks, which on a busy machine can end a process too early.
-    busy = "python3 -c 'import time\nwhile time.process_time() < 1: pass'; true"
+    busy = f"{sys.executable} -c 'import time\nwhile time.process_time() < 1: pass'; true"
     scripts = {"idle": "sleep 1", "busy": busy}
     _, _, output = check(toy, scripts, "test")
     rows = [line.split("\t") for line in (toy / "build/times.tsv").read_text().splitlines()[1:]]
