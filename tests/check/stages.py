@@ -230,8 +230,9 @@ def build_fuzz(_tier):
     flags = [f"CC={CLANG}", "--enable-werror", "--enable-fuzz", "--enable-asan", "CFLAGS=-O1 -g1"]
     yield from configure_and_make("fuzz", flags)
     yield make("fuzz", "make-fuzzers", [f"tests/fuzz/{name}" for name in fuzzers()])
-    # The other tests are only parsed, so libtool has nothing to link.
-    parse_only = ["LIBTOOL=:", f"CC={CLANG} -fsyntax-only", "CXX=$(CC)", "check_LTLIBRARIES="]
+    # The other tests are only parsed, so libtool has nothing to link, and -c is unused.
+    compiler = f"CC={CLANG} -fsyntax-only -Qunused-arguments"
+    parse_only = ["LIBTOOL=:", compiler, "CXX=$(CC)", "check_LTLIBRARIES="]
     yield make("fuzz", "make-tests", ["check", "TESTS=", *parse_only])
 
 
