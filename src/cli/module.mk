@@ -236,19 +236,15 @@ importer_sources = \
 nodist_regent_SOURCES = src/cli/texts.c
 
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
-guide_topics = agents autoscaling circuit-breaking client-library \
-	call-graphs disaster-recovery envoy failure-modes first-service forecasting gitops \
-	high-availability install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
-	incidents notifications runbooks \
-	oidc opa opa-server operations overrides policies layers ports rbac report retention rollout security \
-	sizing tls troubleshooting upgrades
-guide_topics += kubernetes-ingress kubernetes-metrics kubernetes-migration model-servers \
-	process-pools proxies queue-workers retries uninstall
-guide_topics += aws docker nomad datadog plugins cookbook company-networks budgets
-reference_topics = api circuit client-protocol commands configuration custom-resources \
-	errors feed files hook input limits manifest metrics plugin rollout-analysis scenarios settings \
-	exporters sources target
-reference_topics += circuit-details measurements scaling-details
+guide_topics = autoscaling aws budgets call-graphs circuit-breaking client-library \
+	cookbook disaster-recovery docker failure-modes first-service forecasting gitops \
+	high-availability install kubernetes kubernetes-metrics kubernetes-migration \
+	kubernetes-workloads layers metric-sources monitoring nomad opa operations plugins \
+	policies ports process-pools proxies queue-workers rbac report rollout runbooks security \
+	sizing threat-model tls troubleshooting upgrades
+reference_topics = api circuit-details client-protocol commands configuration \
+	custom-resources hook input limits measurements metrics rollout-analysis scaling-details \
+	scenarios sources target
 manual_images = architecture autoscaling circuit-states cpu-surge decision hpa-comparison memory \
 	rollout slo-steps surge
 topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics)

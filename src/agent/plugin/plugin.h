@@ -1,5 +1,5 @@
 /* Supervises plugins: long-running child processes that answer requests as JSON lines
- * (src/docs/reference/plugin.md). A plugin starts with its first request. One that exits,
+ * (src/docs/guides/plugins.md). A plugin starts with its first request. One that exits,
  * breaks the protocol or hangs is killed with its process group, and restarts with
  * exponential backoff. Call all functions on the event loop thread. */
 #pragma once

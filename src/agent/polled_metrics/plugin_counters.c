@@ -1,7 +1,7 @@
 /* Meters the replicas of a plugin's resource, to detect a surge of CPU.
  *
  * Every second, the targets with a goal for CPU go to each plugin in one `cpu_counters` request
- * (src/docs/reference/plugin.md). A failure costs only speed, because the tick has its own metric,
+ * (src/docs/guides/plugins.md). A failure costs only speed, because the tick has its own metric,
  * whose errors the controllers report. */
 #include "agent/polled_metrics/internal.h"
 

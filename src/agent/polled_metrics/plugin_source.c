@@ -1,6 +1,6 @@
 /* The `plugin` source, and the CPU of a plugin's resource. The reads that are due in the same
  * second go to each plugin in one `metrics` and one `cpu` request
- * (src/docs/reference/plugin.md). */
+ * (src/docs/guides/plugins.md). */
 #include <math.h>
 
 #include "agent/polled_metrics/internal.h"

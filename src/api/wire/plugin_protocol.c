@@ -1,4 +1,4 @@
-/* The parser of the plugin protocol (src/docs/reference/plugin.md). */
+/* The parser of the plugin protocol (src/docs/guides/plugins.md). */
 #include "api/wire/plugin_protocol.h"
 
 #include "api/wire/wire.h"
