@@ -7,6 +7,7 @@
 #include "agent/plugin/plugin.h"
 #include "agent/preflight.h"
 #include "agent/sync/sync.h"
+#include "base/invariant.h"
 #include "base/log_output.h"
 #include "base/redact.h"
 #include "net/http/service.h"
@@ -77,6 +78,7 @@ main(int argc, char **argv)
 	struct diag diag = { 0 };
 	int status;
 
+	invariants_disable_in_production();
 	config_reload_catch_signal();
 	file_open_standard();
 	egress_route_exempt_local_hosts();

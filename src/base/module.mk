@@ -28,6 +28,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/scoped_name.h \
 	src/base/sha256.c \
 	src/base/sha256.h \
+	src/base/invariant.c \
+	src/base/invariant.h \
 	src/base/jws.c \
 	src/base/jws.h \
 	src/base/libcurl_init.c \

@@ -1,0 +1,10 @@
+/* The switch of the invariants. invariant.h explains it. */
+#include "base/invariant.h"
+
+bool invariants_enabled = true;
+
+void
+invariants_disable_in_production(void)
+{
+	invariants_enabled = __has_feature(address_sanitizer) || __has_feature(thread_sanitizer);
+}
