@@ -188,13 +188,13 @@ def each_rule_has_a_switch_and_a_row():
     code = "".join(line + "\n" for path in files("src/decision") for _, line in code_lines(path))
     switches = set(re.findall(r"\bCONTROL_RULE_(\w+)", code))
     rules = set(re.findall(r"^RULE\((\w+),", read(f"{ABLATION}.def"), re.M))
-    _, _, table = read(DECISION_README).partition("## What fails without each rule")
+    table = read(f"{ABLATION}.md")
     rows = {name.upper() for name in re.findall(r"^\| `(\w+)`: ", table, re.M)}
     for name in sorted(rules - switches):
         yield f"{ABLATION}.def: no code passes CONTROL_RULE_{name} to rule_acts()"
     for name in sorted(rules ^ rows):
         fault = "lacks the rule" if name in rules else "has the deleted rule"
-        yield f"{DECISION_README}: the table {fault} {name.lower()}; run `contrib/bench harm --without each`"
+        yield f"{ABLATION}.md: the table {fault} {name.lower()}; run `contrib/bench harm --without each`"
 
 
 RULES = [

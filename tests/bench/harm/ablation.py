@@ -2,7 +2,7 @@
 """Measures what fails without the rules of src/decision/ablation.def.
 
     ablation.py BUILD --seed 59 --without undo,rising_limit    prints `NAME VALUE UNIT` lines
-    ablation.py BUILD --seed 59 --without each                 rewrites the tables in the README
+    ablation.py BUILD --seed 59 --without each                 rewrites the tables in ablation.md
     ablation.py BUILD --seed 59 --without each:graph           rewrites only that of one area
 
 A first run with all rules records which of them act on each service. Only those services are run
@@ -249,15 +249,15 @@ def write_tables(areas, options):
     rules = [rule for rule in read_rules() if rule.area in areas]
     samples = draw_samples(options, areas, TABLE_SHARE)
     rows = summary.in_parallel(lambda rule: measure_row(rule, samples), rules)
-    readme = DECISION / "README.md"
-    before, rest = readme.read_text().split(BEGIN)
+    page = DECISION / "ablation.md"
+    before, rest = page.read_text().split(BEGIN)
     generated, after = rest.split("\n" + END)
-    tables = dict(section.split("\n", 1) for section in generated.split("\n### ")[1:])
+    tables = dict(section.split("\n", 1) for section in generated.split("\n## ")[1:])
     for area in areas:
         own_rows = [row for rule, row in zip(rules, rows) if rule.area == area]
         tables[AREAS[area]] = format_table(area, own_rows, samples, options.seed)
-    text = "".join(f"\n### {title}\n{tables[title]}" for title in AREAS.values() if title in tables)
-    readme.write_text(before + BEGIN + text + "\n" + END + after)
+    text = "".join(f"\n## {title}\n{tables[title]}" for title in AREAS.values() if title in tables)
+    page.write_text(before + BEGIN + text + "\n" + END + after)
 
 
 def main():
