@@ -97,6 +97,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/target_size.c \
 	src/api/row/spec.h \
 	src/api/row/spec_check.c \
+	src/api/row/spec_edit.h \
 	src/api/row/spec_fields.h \
 	src/api/row/test_scenario.def \
 	src/api/row/test_step.def \

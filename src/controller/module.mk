@@ -1,5 +1,54 @@
 noinst_LTLIBRARIES += src/controller/libcontroller.la
 src_controller_libcontroller_la_SOURCES = \
+	src/controller/admission/document_limit.c \
+	src/controller/admission/document_limit.h \
+	src/controller/admission/document_readers.c \
+	src/controller/admission/document_readers.h \
+	src/controller/admission/documents.c \
+	src/controller/admission/dry_run.c \
+	src/controller/admission/dry_run.h \
+	src/controller/admission/dry_run_policies.c \
+	src/controller/admission/dry_run_policies.h \
+	src/controller/admission/duplicates/duplicates.c \
+	src/controller/admission/duplicates/duplicates.h \
+	src/controller/admission/duplicates/rollback_target.c \
+	src/controller/admission/internal.h \
+	src/controller/admission/namespace_bundle.c \
+	src/controller/admission/namespace_bundle.h \
+	src/controller/admission/outer_layers.c \
+	src/controller/admission/outer_layers.h \
+	src/controller/admission/package_clashes.c \
+	src/controller/admission/package_clashes.h \
+	src/controller/admission/plan/change_access.c \
+	src/controller/admission/plan/change_access.h \
+	src/controller/admission/plan/effects_input.c \
+	src/controller/admission/plan/effects_input.h \
+	src/controller/admission/plan/joint.c \
+	src/controller/admission/plan/joint.h \
+	src/controller/admission/plan/parts.c \
+	src/controller/admission/plan/parts.h \
+	src/controller/admission/plan/plan.c \
+	src/controller/admission/poller.c \
+	src/controller/admission/poller.h \
+	src/controller/admission/process/idle.c \
+	src/controller/admission/process/idle.h \
+	src/controller/admission/process/runner.c \
+	src/controller/admission/process/runner.h \
+	src/controller/admission/push.c \
+	src/controller/admission/reactivate.c \
+	src/controller/admission/service.c \
+	src/controller/admission/service.h \
+	src/controller/admission/signature.c \
+	src/controller/admission/signature.h \
+	src/controller/admission/specs.c \
+	src/controller/admission/staging.c \
+	src/controller/admission/staging.h \
+	src/controller/admission/stored_specs.c \
+	src/controller/admission/stored_specs.h \
+	src/controller/admission/stored_tests.c \
+	src/controller/admission/stored_tests.h \
+	src/controller/admission/validate.c \
+	src/controller/admission/validate.h \
 	src/controller/agents/actuation_status.c \
 	src/controller/agents/cert_issuer.c \
 	src/controller/agents/cert_issuer.h \
@@ -30,88 +79,6 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/server.c \
 	src/controller/agents/server.h \
 	src/controller/agents/server_internal.h \
-	src/controller/bundles/budget_conflicts.c \
-	src/controller/bundles/budget_conflicts.h \
-	src/controller/bundles/limits/budget_room.c \
-	src/controller/bundles/limits/budget_room.h \
-	src/controller/bundles/limits/document_limit.c \
-	src/controller/bundles/limits/document_limit.h \
-	src/controller/bundles/document_readers.c \
-	src/controller/bundles/document_readers.h \
-	src/controller/bundles/documents.c \
-	src/controller/bundles/dry_run.c \
-	src/controller/bundles/dry_run_comparison.h \
-	src/controller/bundles/dry_run_findings.c \
-	src/controller/bundles/dry_run_findings.h \
-	src/controller/bundles/dry_run_policies.c \
-	src/controller/bundles/dry_run_policies.h \
-	src/controller/bundles/dry_run_report.c \
-	src/controller/bundles/dry_run.h \
-	src/controller/bundles/duplicates/duplicates.c \
-	src/controller/bundles/duplicates/duplicates.h \
-	src/controller/bundles/internal.h \
-	src/controller/bundles/lost_paths.c \
-	src/controller/bundles/lost_paths.h \
-	src/controller/bundles/mistyped_names.c \
-	src/controller/bundles/mistyped_names.h \
-	src/controller/bundles/namespace_bundle.c \
-	src/controller/bundles/namespace_bundle.h \
-	src/controller/bundles/outer_layers.c \
-	src/controller/bundles/outer_layers.h \
-	src/controller/bundles/package_clashes.c \
-	src/controller/bundles/package_clashes.h \
-	src/controller/bundles/plan/change_access.c \
-	src/controller/bundles/plan/change_access.h \
-	src/controller/bundles/plan/effects.c \
-	src/controller/bundles/plan/effects.h \
-	src/controller/bundles/plan/effects_input.c \
-	src/controller/bundles/plan/effects_internal.h \
-	src/controller/bundles/plan/effects_report.c \
-	src/controller/bundles/plan/joint.c \
-	src/controller/bundles/plan/joint.h \
-	src/controller/bundles/plan/parts.c \
-	src/controller/bundles/plan/parts.h \
-	src/controller/bundles/plan/plan.c \
-	src/controller/bundles/poller.c \
-	src/controller/bundles/process/frames.h \
-	src/controller/bundles/process/host.c \
-	src/controller/bundles/process/host.h \
-	src/controller/bundles/process/idle.c \
-	src/controller/bundles/process/idle.h \
-	src/controller/bundles/process/job.c \
-	src/controller/bundles/process/job.h \
-	src/controller/bundles/process/main.c \
-	src/controller/bundles/process/runner.c \
-	src/controller/bundles/process/runner.h \
-	src/controller/bundles/poller.h \
-	src/controller/bundles/push.c \
-	src/controller/bundles/reactivate.c \
-	src/controller/bundles/duplicates/rollback_target.c \
-	src/controller/bundles/rule_conflicts.c \
-	src/controller/bundles/rule_conflicts.h \
-	src/controller/bundles/rule_counts.c \
-	src/controller/bundles/rule_counts.h \
-	src/controller/bundles/rule_errors.c \
-	src/controller/bundles/rule_errors.h \
-	src/controller/bundles/rule_probe.c \
-	src/controller/bundles/rule_probe.h \
-	src/controller/bundles/service.c \
-	src/controller/bundles/service.h \
-	src/controller/bundles/signature.c \
-	src/controller/bundles/signature.h \
-	src/controller/bundles/spec_hints.c \
-	src/controller/bundles/spec_hints.h \
-	src/controller/bundles/specs.c \
-	src/controller/bundles/staging.c \
-	src/controller/bundles/staging.h \
-	src/controller/bundles/stored_specs.c \
-	src/controller/bundles/stored_specs.h \
-	src/controller/bundles/stored_tests.c \
-	src/controller/bundles/stored_tests.h \
-	src/controller/bundles/validate.c \
-	src/controller/bundles/validate.h \
-	src/controller/bundles/vanished_limits.c \
-	src/controller/bundles/vanished_limits.h \
 	src/controller/config/config.c \
 	src/controller/config/config.h \
 	src/controller/config/prometheus_servers.c \
@@ -120,8 +87,6 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/config/user_url.h \
 	src/controller/controller.c \
 	src/controller/controller.h \
-	src/controller/preflight.c \
-	src/controller/preflight.h \
 	src/controller/dashboard/annotations.c \
 	src/controller/dashboard/assets.c \
 	src/controller/dashboard/dashboard.c \
@@ -139,8 +104,47 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/dashboard/sse.c \
 	src/controller/dashboard/stored_series.c \
 	src/controller/dashboard/timeseries.c \
+	src/controller/dry_run/budget_conflicts.c \
+	src/controller/dry_run/budget_conflicts.h \
+	src/controller/dry_run/budget_findings.c \
+	src/controller/dry_run/budget_room.c \
+	src/controller/dry_run/budget_room.h \
+	src/controller/dry_run/comparison.h \
+	src/controller/dry_run/findings.c \
+	src/controller/dry_run/findings.h \
+	src/controller/dry_run/inner_findings.c \
+	src/controller/dry_run/lost_paths.c \
+	src/controller/dry_run/lost_paths.h \
+	src/controller/dry_run/mistyped_names.c \
+	src/controller/dry_run/mistyped_names.h \
+	src/controller/dry_run/plan/effects.c \
+	src/controller/dry_run/plan/effects.h \
+	src/controller/dry_run/plan/effects_internal.h \
+	src/controller/dry_run/plan/effects_report.c \
+	src/controller/dry_run/process/frames.h \
+	src/controller/dry_run/process/host.c \
+	src/controller/dry_run/process/host.h \
+	src/controller/dry_run/process/job.c \
+	src/controller/dry_run/process/job.h \
+	src/controller/dry_run/process/main.c \
+	src/controller/dry_run/process/main.h \
+	src/controller/dry_run/report.c \
+	src/controller/dry_run/rule_conflicts.c \
+	src/controller/dry_run/rule_conflicts.h \
+	src/controller/dry_run/rule_counts.c \
+	src/controller/dry_run/rule_counts.h \
+	src/controller/dry_run/rule_errors.c \
+	src/controller/dry_run/rule_errors.h \
+	src/controller/dry_run/rule_probe.c \
+	src/controller/dry_run/rule_probe.h \
+	src/controller/dry_run/spec_hints.c \
+	src/controller/dry_run/spec_hints.h \
+	src/controller/dry_run/stress_findings.c \
+	src/controller/dry_run/vanished_limits.c \
+	src/controller/dry_run/vanished_limits.h \
 	src/controller/evaluator/budget_ledger.c \
 	src/controller/evaluator/budget_ledger.h \
+	src/controller/evaluator/budget_pass.c \
 	src/controller/evaluator/budget_use.c \
 	src/controller/evaluator/budget_use.h \
 	src/controller/evaluator/chart_series.c \
@@ -157,10 +161,6 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/event_queue.h \
 	src/controller/evaluator/internal.h \
 	src/controller/evaluator/loop.c \
-	src/controller/evaluator/tick_facts.c \
-	src/controller/evaluator/tick_facts.h \
-	src/controller/evaluator/tick_metrics.c \
-	src/controller/evaluator/tick_metrics.h \
 	src/controller/evaluator/propose.c \
 	src/controller/evaluator/region_cache.c \
 	src/controller/evaluator/region_cache.h \
@@ -173,12 +173,16 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/sizing.h \
 	src/controller/evaluator/status_cache.c \
 	src/controller/evaluator/status_cache.h \
+	src/controller/evaluator/tick_facts.c \
+	src/controller/evaluator/tick_facts.h \
+	src/controller/evaluator/tick_metrics.c \
+	src/controller/evaluator/tick_metrics.h \
+	src/controller/evaluator/walk.h \
 	src/controller/handlers/agents.c \
 	src/controller/handlers/audit.c \
 	src/controller/handlers/backup.c \
 	src/controller/handlers/bundles.c \
 	src/controller/handlers/circuits.c \
-	src/controller/handlers/helpers.c \
 	src/controller/handlers/data.c \
 	src/controller/handlers/explain.c \
 	src/controller/handlers/explain_budgets.c \
@@ -187,6 +191,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/explain_rules.h \
 	src/controller/handlers/handlers.c \
 	src/controller/handlers/handlers.h \
+	src/controller/handlers/helpers.c \
 	src/controller/handlers/history.c \
 	src/controller/handlers/history_proxy.c \
 	src/controller/handlers/internal.h \
@@ -206,22 +211,22 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/watch.c \
 	src/controller/health/actuators.c \
 	src/controller/health/agents.c \
+	src/controller/health/authors.c \
+	src/controller/health/authors.h \
 	src/controller/health/budgets.c \
+	src/controller/health/folds.c \
+	src/controller/health/folds.h \
 	src/controller/health/handover.c \
 	src/controller/health/handover.h \
 	src/controller/health/health.c \
 	src/controller/health/health.h \
-	src/controller/health/internal.h \
 	src/controller/health/history_retention.c \
+	src/controller/health/incidents.c \
+	src/controller/health/incidents.h \
+	src/controller/health/internal.h \
 	src/controller/health/member_reports.c \
 	src/controller/health/member_reports.h \
 	src/controller/health/members.c \
-	src/controller/health/authors.c \
-	src/controller/health/authors.h \
-	src/controller/health/folds.c \
-	src/controller/health/folds.h \
-	src/controller/health/incidents.c \
-	src/controller/health/incidents.h \
 	src/controller/health/object_check.h \
 	src/controller/health/objects.c \
 	src/controller/health/outages.c \
@@ -241,6 +246,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/notify/notifier.h \
 	src/controller/notify/outbox.c \
 	src/controller/notify/outbox.h \
+	src/controller/preflight.c \
+	src/controller/preflight.h \
 	src/controller/replay/backtest.c \
 	src/controller/replay/change.c \
 	src/controller/replay/exact.c \
@@ -272,12 +279,12 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/replica/replica.h \
 	src/controller/replica/stateful_set.c \
 	src/controller/replica/stateful_set.h \
+	src/controller/rollout/backtest.c \
+	src/controller/rollout/backtest.h \
 	src/controller/rollout/driver.c \
 	src/controller/rollout/driver.h \
 	src/controller/rollout/live.c \
 	src/controller/rollout/live.h \
-	src/controller/rollout/backtest.c \
-	src/controller/rollout/backtest.h \
 	src/controller/rpc/admin_server.c \
 	src/controller/rpc/admin_server.h \
 	src/controller/rpc/agent_access.c \
@@ -318,6 +325,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/server/server.c \
 	src/controller/server/server.h \
 	src/controller/windows/backfill.c \
+	src/controller/windows/block_store.c \
+	src/controller/windows/block_store.h \
 	src/controller/windows/disk_reclaim.c \
 	src/controller/windows/disk_reclaim.h \
 	src/controller/windows/forecasters.c \
@@ -326,11 +335,9 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/windows/histogram_results.h \
 	src/controller/windows/observed_replicas.c \
 	src/controller/windows/observed_replicas.h \
-	src/controller/windows/block_store.c \
-	src/controller/windows/block_store.h \
 	src/controller/windows/promql_queries.c \
-	src/controller/windows/promql_round.c \
 	src/controller/windows/promql_queries.h \
+	src/controller/windows/promql_round.c \
 	src/controller/windows/promql_round.h \
 	src/controller/windows/windows.c \
 	src/controller/windows/windows.h

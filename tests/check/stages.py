@@ -30,7 +30,7 @@ QEMU_SKIPS = {
             "agent/test_program",
             "daemon/test_sandbox",
             *(
-                f"controller/bundles/test_{part}"
+                f"controller/admission/test_{part}"
                 for part in ("documents", "poller", "push", "validate")
             ),
         )

@@ -3,7 +3,7 @@
  * The first byte selects the options. */
 #include <assert.h>
 
-#include "decision/policy/check.h"
+#include "decision/check/check.h"
 #include "rego/compile/compile.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/visit.h"

@@ -47,15 +47,24 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "replica window collect promql",
     "kubernetes": "client resources",
-    "decision": ". settings breaker memory policy evidence capacity graph forecast need limits "
-    "replacement guards circuit target diagnosis pipeline driver rollout report backtest sim",
+    "decision": ". settings breaker memory policy evidence capacity graph forecast need "
+    "limits budget replacement guards circuit target diagnosis pipeline driver rollout report "
+    "backtest sim",
     "storage": "kv raft state history",
-    "controller": "config runtime replica rpc windows agents bundles replay rollout "
+    "controller": "config runtime replica rpc windows agents dry_run admission replay rollout "
     "evaluator health notify handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
     "envoy sync operator server .",
     "cli": "core manual client explain rego backtest plan report rollout admin notify "
     "kubernetes setup integrate doctor demo .",
+}
+
+# Paths that lie with their subject, but belong to the layer of another folder. The compilation of
+# a policy uses the static check's analysis, and its evaluation gives a budget's terms and claim.
+LAYER_OF_PATH = {
+    "src/decision/check/": "policy",
+    "src/decision/budget/claim.": "policy",
+    "src/decision/budget/terms.": "policy",
 }
 
 # The folders whose files call each other in one direction only. The comment at the top of each
@@ -136,7 +145,7 @@ PUBLIC_HEADERS = {
         "decision/backtest/result.h",
         "decision/rollout/difference.h",
         "decision/rollout/analysis.h",
-        "decision/policy/check.h",
+        "decision/check/check.h",
         "decision/settings/units.h",
         "decision/sim/sim.h",
         "decision/sim/scenario.def",
@@ -151,7 +160,7 @@ PUBLIC_HEADERS = {
         "decision/capacity/capacity.h",
         "decision/capacity/symptom.def",
         "decision/evidence/query_sources.h",
-        "decision/limits/budget_division.h",
+        "decision/budget/division.h",
         "decision/breaker/answers.h",
         "decision/breaker/call_clock.h",
         "decision/breaker/limiter.h",
@@ -201,6 +210,9 @@ LIBRARY_OWNERS = {
 def locate(path):
     """Returns (subsystem, folder): ("net", "http") for src/net/http/server_tls.c."""
     parts = path.split("/")
+    for prefix, folder in LAYER_OF_PATH.items():
+        if path.startswith(prefix):
+            return parts[1], folder
     return parts[1], parts[2] if len(parts) > 3 else "."
 
 

@@ -6,7 +6,7 @@
 #include "cli/rego/loader.h"
 #include "opa/bundle/roots.h"
 #include "cli/rego/signing_options.h"
-#include "decision/policy/check.h"
+#include "decision/check/check.h"
 #include "api/row/row.h"
 
 struct build_options {

@@ -1,9 +1,9 @@
-/* Runs the static check of bundles (decision/policy/check.h) for commands. */
+/* Runs the static check of bundles (decision/check/check.h) for commands. */
 #pragma once
 
 #include "base/scope.h"
 #include "cli/client/client.h"
-#include "decision/policy/check.h"
+#include "decision/check/check.h"
 
 /* Fetches the names of the custom metrics of a region's targets, for struct policy_check. The
  * result lives in `arena`, and is undefined for a region without targets. */

@@ -6,7 +6,7 @@
  * Only the evaluator's worker may use a ledger. */
 #pragma once
 
-#include "decision/limits/budget_division.h"
+#include "decision/budget/division.h"
 #include "storage/state/state.h"
 
 struct budget_ledger { /* All zeros is empty. */

@@ -1,7 +1,7 @@
 /* Describes the replicas that use a budget without serving, for the health model. */
 #pragma once
 
-#include "decision/limits/budget_division.h"
+#include "decision/budget/division.h"
 #include "decision/pipeline/pipeline.h"
 
 /* Sets two sentences in the `result` of a divided `member`, in `arena`, where they apply.

@@ -1,8 +1,8 @@
 /* The worker side of a tick: evaluates every target or circuit in one state
  * snapshot against the current metric windows. */
 #include "base/resource_limits.h"
-#include "controller/bundles/validate.h"
-#include "controller/evaluator/budget_use.h"
+#include "controller/admission/validate.h"
+#include "controller/evaluator/walk.h"
 #include "controller/evaluator/region_cache.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/replica/eval_inputs.h"
@@ -14,18 +14,6 @@
 enum { EVENTS_SLICE_MS = 50 };
 
 /* Evaluation */
-
-/* The context of a scan over all objects of one kind. */
-struct walk {
-	struct tick_job *job;
-	struct state_view *view;
-	enum row_object kind;
-	struct tick tick;
-	struct call_graph_builder *graph; /* only while subscribing */
-	struct str last_key; /* of the last target that this slice visited */
-	bool stop; /* the slice has ended */
-	enum err e; /* of reading the circuits */
-};
 
 static const struct policy *
 policy_of_need(const struct tick_outcome *outcome)
@@ -140,16 +128,14 @@ get_rollouts(const struct walk *walk)
 	return evaluator->rollouts;
 }
 
-static bool
-is_in_rollout(const struct walk *walk, struct str key)
+bool
+walk_is_in_rollout(const struct walk *walk, struct str key)
 {
 	return live_rollouts_find(get_rollouts(walk), key) != NULL;
 }
 
-/* Evaluates one object and returns the outcome, in the job's arena. `region`
- * is NULL if the tick has already compared the object with a rollout's candidate. */
-static struct tick_outcome
-decide_one(struct walk *walk, const struct region *region, struct value row, struct str key,
+struct tick_outcome
+walk_decide_one(struct walk *walk, const struct region *region, struct value row, struct str key,
     struct arena *arena)
 {
 	struct tick_job *job = walk->job;
@@ -248,7 +234,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 	    (has_namespaces && !check_budget(job, own, region_key_scope(key), key)))
 		return false;
 	begin_ns = clock_thread_ns(); /* CPU time, so that a busy host does not count */
-	outcome = decide_one(walk, region, row, key, arena);
+	outcome = walk_decide_one(walk, region, row, key, arena);
 	vec_push(&job->outcomes, outcome);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns[job->kind] += spent_ns;
@@ -456,7 +442,7 @@ decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
 
 	row_object_ref_read(row, &ref);
 	result = decide_object(walk, row, &ref, arena);
-	entry->quiet_until_s = result == NULL || is_in_rollout(walk, entry->key) ?
+	entry->quiet_until_s = result == NULL || walk_is_in_rollout(walk, entry->key) ?
 	    0 :
 	    result->quiet_until_s;
 	entry->policy_serial =
@@ -478,7 +464,7 @@ scan_circuit(void *data, struct value row, struct arena *arena)
 	region = region_cache_get(job, walk->view, region_key_region(circuit.key));
 	policy = region_object_policy(job, walk->view, region, circuit.key);
 	if (entry->revision == circuit.revision && entry->policy_serial == policy->serial &&
-	    !circuit.stop.known && !is_in_rollout(walk, circuit.key) && is_quiet(walk, entry))
+	    !circuit.stop.known && !walk_is_in_rollout(walk, circuit.key) && is_quiet(walk, entry))
 		avec_push(job->arena, &job->skipped,
 		    str_from_c(arena_strdup(job->arena, entry->key.p)));
 	else
@@ -516,107 +502,6 @@ decide_circuits(struct walk *walk, struct diag *diag)
 	if (e != OK)
 		circuit_index_reset(index);
 	arena_free(arena);
-	return e;
-}
-
-/* Budgets */
-
-/* Evaluates a target again with another allowance, and replaces its outcome. */
-static enum err
-apply_allowance(struct walk *walk, struct tick_outcome *outcome, struct row_allowance allowance,
-    struct diag *diag)
-{
-	struct arena *arena = arena_new();
-	struct value row;
-	enum err e = state_get(walk->view, STATE_TABLE_TARGET, outcome->key, arena, &row, diag);
-
-	if (e == OK) {
-		walk->tick.active = outcome->active;
-		walk->tick.budgets = outcome->budgets;
-		walk->tick.allowance = allowance;
-		*outcome = decide_one(walk, NULL, row, outcome->key, arena);
-	}
-	arena_free(arena);
-	return e;
-}
-
-/* Returns true if the members of a budget give different maximums, and no rollout explains it. */
-static bool
-has_budget_conflict(const struct walk *walk, const struct budget_share *share)
-{
-	const struct budget *budget = share->budget;
-
-	/* One report is enough, and the first member with the lowest maximum gets it. */
-	for (size_t i = 0; budget->max != budget->highest_max && i < budget->shares.n; i++)
-		if ((double)budget->shares.items[i]->membership->terms.max == budget->max)
-			return budget->shares.items[i] == share &&
-			    !is_in_rollout(walk, share->member->key);
-	return false;
-}
-
-static void
-describe_budget_problems(const struct walk *walk, const struct budget_member *member,
-    struct tick_result *result)
-{
-	struct arena *arena = walk->job->arena;
-
-	budget_describe_use(arena, member, result);
-	for (size_t i = 0; i < member->claim.n_memberships; i++) {
-		const struct budget_share *share = &member->shares[i];
-		const struct budget *budget = share->budget;
-
-		if (share->overdraws)
-			result->overdraft = arena_printf(arena,
-			    "The budget %s has a maximum of %.15g, but its members keep %.15g",
-			    budget_text(arena, &result->rules, share->membership),
-			    budget_amount(budget->highest_max), budget_amount(budget->entitled));
-		if ((double)share->membership->terms.max == budget->max &&
-		    has_budget_conflict(walk, share))
-			result->budget_conflict = arena_printf(arena,
-			    "The budget %s has a maximum of %.15g for this target, and of "
-			    "%.15g for another",
-			    budget_text(arena, &result->rules, share->membership),
-			    budget_amount(budget->max), budget_amount(budget->highest_max));
-	}
-}
-
-/* Divides the budgets of the targets that this slice or event has evaluated. Each of them was
- * evaluated with its last allowance, so only one whose allowance changes is evaluated again. */
-static enum err
-divide_budgets(struct walk *walk, struct diag *diag)
-{
-	struct tick_job *job = walk->job;
-	struct ledger_job division = { .view = walk->view,
-		.arena = arena_new(),
-		.tick = tick_job_is_tick(job) ? job->number : 0,
-		.ends_tick = tick_job_is_tick(job) && !tick_job_continues(job) };
-	enum err e;
-
-	division.claims = arena_array(division.arena, job->outcomes.n - job->first_outcome,
-	    sizeof(*division.claims));
-	for (size_t i = job->first_outcome; i < job->outcomes.n; i++)
-		if (job->outcomes.items[i].result.claim.known)
-			division.claims[division.n_claims++] = (struct fresh_claim){
-				job->outcomes.items[i].key, &job->outcomes.items[i].result.claim
-			};
-	e = budget_ledger_divide(&job->evaluator->budget_ledger, &division, diag);
-	for (size_t i = job->first_outcome, n = 0; e == OK && i < job->outcomes.n; i++) {
-		struct tick_outcome *outcome = &job->outcomes.items[i];
-		const struct budget_member *member;
-		struct row_allowance allowance = { .known = false };
-
-		if (!outcome->result.claim.known)
-			continue;
-		member = division.claims[n++].member;
-		if (member != NULL)
-			allowance = member->allowance;
-		if (!allowance_eq(&outcome->allowance, &allowance))
-			e = apply_allowance(walk, outcome, allowance, diag);
-		if (member != NULL)
-			describe_budget_problems(walk, member, &outcome->result);
-	}
-	walk->tick.allowance.known = false;
-	arena_free(division.arena);
 	return e;
 }
 
@@ -660,7 +545,7 @@ decide_event(struct walk *walk, struct str key, struct arena *arena)
 			return;
 	if (state_get(walk->view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT, key, arena,
 		&row, NULL) != OK ||
-	    (is_target && is_in_rollout(walk, key)))
+	    (is_target && walk_is_in_rollout(walk, key)))
 		return;
 	if (is_target)
 		read_circuits(walk);
@@ -795,7 +680,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	if (e == OK)
 		e = walk.e;
 	if (e == OK && targets)
-		e = divide_budgets(&walk, diag);
+		e = walk_divide_budgets(&walk, diag);
 	if (e == OK)
 		store_layers(job);
 	if (e == OK && is_tick && !tick_job_continues(job)) {

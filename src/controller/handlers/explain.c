@@ -11,7 +11,7 @@
  * the forecasts for it, so followers relay its answer. */
 #include <stdio.h>
 
-#include "controller/bundles/validate.h"
+#include "controller/admission/validate.h"
 #include "controller/evaluator/evaluator.h"
 #include "controller/handlers/explain_budgets.h"
 #include "controller/handlers/explain_rules.h"

@@ -2,7 +2,7 @@
 #include "controller/handlers/explain_budgets.h"
 
 #include "api/wire/wire.h"
-#include "controller/bundles/budget_conflicts.h"
+#include "controller/dry_run/budget_conflicts.h"
 
 enum { WAITING_MAX = 5 }; /* members that are named for one budget; the rest are counted */
 

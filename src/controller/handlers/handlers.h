@@ -8,7 +8,7 @@
 
 #include "controller/agents/enrollment.h"
 #include "controller/agents/lease_service.h"
-#include "controller/bundles/service.h"
+#include "controller/admission/service.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/health/health.h"
 

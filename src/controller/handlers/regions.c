@@ -1,5 +1,5 @@
 /* Admin commands that list, configure and delete regions. */
-#include "controller/bundles/staging.h"
+#include "controller/admission/staging.h"
 #include "controller/handlers/internal.h"
 #include "controller/rpc/typo_check.h"
 #include "decision/pipeline/pipeline.h"

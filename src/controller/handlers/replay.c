@@ -4,7 +4,7 @@
  * with more can take the request. The second feeds a sandbox (controller/replay/process.h), on a
  * pool of its own, where namespaces take turns. No bundle, document or metric leaves the
  * controller. */
-#include "controller/bundles/plan/change_access.h"
+#include "controller/admission/plan/change_access.h"
 #include "controller/handlers/internal.h"
 #include "controller/replay/replay.h"
 #include "controller/replica/history_writer.h"

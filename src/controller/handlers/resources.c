@@ -9,7 +9,7 @@
 #include "api/rollout_state.h"
 #include "base/jws.h"
 #include "base/region_key.h"
-#include "controller/bundles/signature.h"
+#include "controller/admission/signature.h"
 #include "controller/handlers/internal.h"
 #include "controller/handlers/resource_health.h"
 #include "controller/rpc/agent_access.h"

@@ -1,5 +1,5 @@
 /* Admin commands that start, list, pause, resume, approve, promote and abort rollouts. */
-#include "controller/bundles/staging.h"
+#include "controller/admission/staging.h"
 #include "controller/handlers/internal.h"
 #include "storage/state/rollout.h"
 

@@ -1,5 +1,5 @@
 /* Admin commands for the public keys that verify bundle signatures. */
-#include "controller/bundles/signature.h"
+#include "controller/admission/signature.h"
 #include "controller/handlers/internal.h"
 #include "storage/state/args.h"
 

@@ -1,7 +1,7 @@
 /* Admin commands for the status of this member and of the cluster. The cluster
  * status and the check before a revocation query all members in
  * parallel (scatter-gather). */
-#include "controller/bundles/poller.h"
+#include "controller/admission/poller.h"
 #include "controller/handlers/internal.h"
 #include "controller/health/health.h"
 #include "controller/replica/history_writer.h"

@@ -1,5 +1,5 @@
 /* Health checks of the stored bundles and specs, from the results of the test monitor. */
-#include "controller/bundles/stored_tests.h"
+#include "controller/admission/stored_tests.h"
 #include "controller/health/internal.h"
 
 static void

@@ -1,5 +1,5 @@
 /* The backtest of `regent policy replay`: a candidate in place of the bundle of one scope. */
-#include "controller/bundles/plan/change_access.h"
+#include "controller/admission/plan/change_access.h"
 #include "controller/replay/internal.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* The backtest of a change set, for a plan: selects the objects that the change can affect, and the
  * period that the stored history allows. */
-#include "controller/bundles/plan/change_access.h"
+#include "controller/admission/plan/change_access.h"
 #include "controller/replay/internal.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* Runs a backtest inside the replay process. */
 #include "controller/replay/sandbox_backtest.h"
 
-#include "controller/bundles/namespace_bundle.h"
+#include "controller/admission/namespace_bundle.h"
 #include "decision/backtest/result.h"
 
 #define CATALOG_ENTRY(FIELD) \

@@ -1,7 +1,7 @@
 /* Reads what a rollout compares, and builds the commands that advance it. */
 #include "controller/rollout/driver.h"
 
-#include "controller/bundles/signature.h"
+#include "controller/admission/signature.h"
 #include "storage/state/args.h"
 #include "storage/state/rollout.h"
 

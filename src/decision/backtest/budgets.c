@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-#include "decision/limits/budget_division.h"
+#include "decision/budget/division.h"
 
 enum { SEARCH_INTERVAL_S = 3600 };
 

@@ -1,7 +1,7 @@
 /* The `regent.pipeline` builtin, which lets Rego tests run a policy through the
  * scaling guards. The test supplies the inputs; everything after that is
  * production code. */
-#include "decision/limits/budget_division.h"
+#include "decision/budget/division.h"
 #include "decision/pipeline/series.h"
 
 enum { TARGETS_MAX = 100 }; /* In one call. */

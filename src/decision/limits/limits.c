@@ -9,7 +9,7 @@
  *   bounds     2 to 40                 10
  *
  * Only this file applies a limit. The other files of the folder find their values, and store them
- * in the guards' input: bounds.c, rule_limits.c, scale_in_freeze.c and budget_limit.c. That of
+ * in the guards' input: bounds.c, rule_limits.c, scale_in_freeze.c and budget/limit.c. That of
  * a replacement comes from replacement/replacement.c.
  *
  * A ceiling removes only Regent's own replicas. Regent never exceeds a ceiling by its own choice,

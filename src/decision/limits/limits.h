@@ -42,36 +42,6 @@ void target_record_effects(struct target_ctx *target, const struct scale_decisio
 /* Returns true if a user has just changed the target, and it no longer expects the metric. */
 bool target_metric_was_removed(const struct target_ctx *target, struct str name);
 
-/* Budgets (budget_limit.c) */
-
-/* Begins the target's claim, and gives the guards the limit of its budgets and of the tick's
- * allowance. Call it just before scale_decide(). */
-void target_set_budget_limit(struct target_ctx *target);
-/* Adds to the claim what the target wants. */
-void target_complete_claim(struct target_ctx *target, const struct scale_decision *decision);
-/* Encodes the claim as it stands once `decision` is committed, or returns undefined. */
-struct value target_stored_claim(const struct target_ctx *target,
-    const struct scale_decision *decision);
-
-/* Replicas of a budget's member that do not become ready (budget_unready.c) */
-
-/* After a lasting failure of its actuator or of its new replicas, a member displaces no other for
- * this long. A platform that refuses only growth would otherwise cost another member its replicas
- * at every second tick. */
-enum { BUDGET_PREEMPTION_PAUSE_S = 180 };
-
-/* Continues the wait of the `previous` claim for its replicas. Call it once the size is set. */
-void target_track_unready(struct target_ctx *target, const struct budget_claim *previous);
-/* Returns the size up to which the member is trusted to start replicas. Needs its `wanted`. */
-uint32_t target_startable_replicas(const struct target_ctx *target);
-
-/* The work of a budget's member (budget_work.c) */
-
-/* Continues the `previous` claim's work, and its wait for a callee. Needs the claim's size. */
-void target_begin_work(struct target_ctx *target, const struct budget_claim *previous);
-/* Sets the claim's `work`, `safe` and `reserved`. Needs its `wanted` and `demand`. */
-void target_claim_work(struct target_ctx *target);
-
 /* Circuits that affect a target (scale_in_freeze.c) */
 
 /* Describes the circuit that blocks scale-in of the target, or returns NULL. Sets *ret_dependency

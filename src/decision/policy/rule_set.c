@@ -1,7 +1,7 @@
 /* Finds the composable rules of a bundle, and prepares one query for each definition. */
 #include <stdlib.h>
 
-#include "decision/policy/check_internal.h"
+#include "decision/check/internal.h"
 
 const struct rule_kind_info rule_kinds[RULE__COUNT] = {
 #define RULE(id, name, objects, type, least, most, meaning) \

@@ -14,6 +14,7 @@
  * 4. A rule reads only the data of its own layer. Equal package names in two layers never meet. */
 #pragma once
 
+#include "decision/budget/terms.h"
 #include "base/scope.h"
 #include "rego/rego.h"
 
@@ -195,20 +196,7 @@ enum rule_effect {
 	RULE_OVERRULED, /* The decision violates the rule. */
 };
 
-/* The amounts of budgets count in millionths, so that ten weights of 0.1 are exactly 1. */
-#define BUDGET_UNIT INT64_C(1000000)
-
-struct budget_terms { /* The value of a `budget` rule. */
-	int64_t max, weight; /* In BUDGET_UNIT. The weight is positive. */
-	int64_t priority;
-};
-
-/* Parses {max, weight, priority}. A negative `max` is read as 0, and *ret_is_negative is then set.
- * A weight of 0 stays 0. Returns ERR_INVAL with a text such as "a value of type string". */
-[[nodiscard]] enum err budget_terms_parse(struct value value, struct budget_terms *ret,
-    bool *ret_is_negative, struct diag *diag);
-
-/* The index of a `budget` that comes from another policy than the target's (canary_budgets.h). */
+/* The index of a `budget` that comes from another policy than the target's (budget/canary.h). */
 #define RULE_FOREIGN SIZE_MAX
 
 struct rule_match {

@@ -1,7 +1,7 @@
 /* The inputs and the result of one tick, for targets and circuits alike. */
 #pragma once
 
-#include "decision/policy/budget_claim.h"
+#include "decision/budget/claim.h"
 #include "decision/policy/policy.h"
 
 struct pipeline_shadow;
@@ -47,7 +47,7 @@ bool tick_next(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_
 /* Likewise, those of the custom gauges that agents have reported. */
 #define TICK_QUERY_GAUGES "reported gauges"
 
-struct budget_source { /* See limits/canary_budgets.h. All zeros is the target's own policy. */
+struct budget_source { /* See budget/canary.h. All zeros is the target's own policy. */
 	bool is_other_version;
 	const struct policy *policy; /* NULL if that version has no bundle. */
 	/* An array of the memberships (api/row/membership.def) that the version has given, for a

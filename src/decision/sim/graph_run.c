@@ -2,7 +2,7 @@
  * in the order of the controller (controller/evaluator/evaluate.c). */
 #include <math.h>
 
-#include "decision/limits/budget_division.h"
+#include "decision/budget/division.h"
 #include "decision/policy/internal.h"
 #include "decision/sim/internal.h"
 

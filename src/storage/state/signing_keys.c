@@ -1,6 +1,6 @@
 /* Commands for bundle signing keys. If a scope has keys, the bundles within it must
  * be signed by one of them. The leader verifies that before each
- * activation (controller/bundles/signature.c). */
+ * activation (controller/admission/signature.c). */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 

@@ -3,7 +3,7 @@
 
 #include "fixture.h"
 
-#include "controller/bundles/validate.h"
+#include "controller/admission/validate.h"
 
 /* Returns an archive with one file of Rego. */
 static inline struct str

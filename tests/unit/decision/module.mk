@@ -1,98 +1,98 @@
 decision_tests = \
 	tests/unit/decision/backtest/test_change_log \
 	tests/unit/decision/backtest/test_pipeline_builtin \
-	tests/unit/decision/breaker/test_probe_assignment \
 	tests/unit/decision/breaker/test_answers \
 	tests/unit/decision/breaker/test_client_breaker \
-	tests/unit/decision/breaker/test_sampling \
-	tests/unit/decision/breaker/test_trip \
-	tests/unit/decision/breaker/test_state_machine \
+	tests/unit/decision/breaker/test_half_open \
 	tests/unit/decision/breaker/test_limiter \
 	tests/unit/decision/breaker/test_limiter_rules \
 	tests/unit/decision/breaker/test_load_shedding \
-	tests/unit/decision/driver/test_service \
-	tests/unit/decision/memory/test_state_codec \
-	tests/unit/decision/target/test_anomaly \
-	tests/unit/decision/circuit/test_circuit \
-	tests/unit/decision/circuit/test_circuit_incident \
-	tests/unit/decision/circuit/test_breaker_rules \
-	tests/unit/decision/circuit/test_trip_evidence \
-	tests/unit/decision/circuit/test_rule_properties \
-	tests/unit/decision/limits/test_budget_division \
-	tests/unit/decision/limits/test_budget_limit \
-	tests/unit/decision/graph/test_call_graph \
-	tests/unit/decision/graph/test_unscaled \
-	tests/unit/decision/pipeline/test_cpu_surge \
-	tests/unit/decision/pipeline/test_events \
-	tests/unit/decision/pipeline/test_flow_sources \
-	tests/unit/decision/target/test_guards \
-	tests/unit/decision/pipeline/test_bad_inputs \
-	tests/unit/decision/pipeline/test_leader_changes \
-	tests/unit/decision/circuit/test_outlier \
-	tests/unit/decision/policy/test_policy \
-	tests/unit/decision/policy/test_policy_cache \
-	tests/unit/decision/policy/test_rollout_rules \
-	tests/unit/decision/policy/test_check \
-	tests/unit/decision/policy/test_schema \
-	tests/unit/decision/evidence/test_lost_sources \
-	tests/unit/decision/evidence/test_query_sources \
-	tests/unit/decision/evidence/test_metric_status \
-	tests/unit/decision/evidence/test_replica_coverage \
-	tests/unit/decision/pipeline/test_metric_subscriptions \
-	tests/unit/decision/replacement/test_outlier \
-	tests/unit/decision/replacement/test_replacement \
-	tests/unit/decision/target/test_reaction \
-	tests/unit/decision/target/test_target \
-	tests/unit/decision/target/test_target_size \
-	tests/unit/decision/limits/test_rule_limits \
-	tests/unit/decision/need/test_goals \
-	tests/unit/decision/policy/test_rules \
-	tests/unit/decision/circuit/test_zone \
-	tests/unit/decision/forecast/test_checkpoint \
-	tests/unit/decision/forecast/test_forecaster \
+	tests/unit/decision/breaker/test_probe_assignment \
+	tests/unit/decision/breaker/test_sampling \
+	tests/unit/decision/breaker/test_state_machine \
+	tests/unit/decision/breaker/test_trip \
+	tests/unit/decision/budget/test_division \
+	tests/unit/decision/budget/test_limit \
 	tests/unit/decision/capacity/test_backlog \
 	tests/unit/decision/capacity/test_capacity \
 	tests/unit/decision/capacity/test_episode \
 	tests/unit/decision/capacity/test_mitigation \
 	tests/unit/decision/capacity/test_saturation \
-	tests/unit/decision/target/test_hourly_baseline \
-	tests/unit/decision/rollout/test_comparison \
+	tests/unit/decision/capacity/test_trial \
+	tests/unit/decision/check/test_check \
+	tests/unit/decision/circuit/test_breaker_rules \
+	tests/unit/decision/circuit/test_circuit \
+	tests/unit/decision/circuit/test_circuit_incident \
+	tests/unit/decision/circuit/test_outlier \
+	tests/unit/decision/circuit/test_rule_properties \
+	tests/unit/decision/circuit/test_trip_evidence \
+	tests/unit/decision/circuit/test_zone \
+	tests/unit/decision/driver/test_service \
+	tests/unit/decision/evidence/test_lost_sources \
+	tests/unit/decision/evidence/test_metric_status \
+	tests/unit/decision/evidence/test_query_sources \
+	tests/unit/decision/evidence/test_replica_coverage \
+	tests/unit/decision/forecast/test_checkpoint \
+	tests/unit/decision/forecast/test_forecaster \
+	tests/unit/decision/graph/test_call_graph \
+	tests/unit/decision/graph/test_unscaled \
+	tests/unit/decision/guards/test_evidence_guards \
+	tests/unit/decision/guards/test_floor_end \
+	tests/unit/decision/guards/test_guard_chain \
+	tests/unit/decision/guards/test_guard_invariants \
+	tests/unit/decision/guards/test_settle \
+	tests/unit/decision/guards/test_timing_guards \
+	tests/unit/decision/limits/test_rule_limits \
+	tests/unit/decision/memory/test_state_codec \
+	tests/unit/decision/need/test_goals \
+	tests/unit/decision/pipeline/test_bad_inputs \
+	tests/unit/decision/pipeline/test_cpu_surge \
+	tests/unit/decision/pipeline/test_events \
+	tests/unit/decision/pipeline/test_flow_sources \
+	tests/unit/decision/pipeline/test_leader_changes \
+	tests/unit/decision/pipeline/test_metric_subscriptions \
+	tests/unit/decision/policy/test_policy \
+	tests/unit/decision/policy/test_policy_cache \
+	tests/unit/decision/policy/test_rollout_rules \
+	tests/unit/decision/policy/test_rules \
+	tests/unit/decision/policy/test_schema \
+	tests/unit/decision/replacement/test_outlier \
+	tests/unit/decision/replacement/test_replacement \
+	tests/unit/decision/report/test_report \
 	tests/unit/decision/rollout/test_analysis \
 	tests/unit/decision/rollout/test_canary \
+	tests/unit/decision/rollout/test_comparison \
 	tests/unit/decision/rollout/test_outcomes \
 	tests/unit/decision/rollout/test_stress \
-	tests/unit/decision/guards/test_guard_chain \
-	tests/unit/decision/guards/test_timing_guards \
-	tests/unit/decision/guards/test_floor_end \
-	tests/unit/decision/guards/test_settle \
-	tests/unit/decision/capacity/test_trial \
 	tests/unit/decision/settings/test_schedule \
 	tests/unit/decision/settings/test_settings \
 	tests/unit/decision/sim/test_baseline_breakers \
 	tests/unit/decision/sim/test_event_loop \
-	tests/unit/decision/report/test_report \
+	tests/unit/decision/sim/test_harm_cost \
 	tests/unit/decision/sim/test_rule_properties \
 	tests/unit/decision/sim/test_scaler \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
 	tests/unit/decision/sim/test_trace \
-	tests/unit/decision/sim/test_harm_cost \
 	tests/unit/decision/sim/test_worker_cpu \
 	tests/unit/decision/sim/test_worker_model \
-	tests/unit/decision/guards/test_guard_invariants \
-	tests/unit/decision/guards/test_evidence_guards \
-	tests/unit/decision/breaker/test_half_open
+	tests/unit/decision/target/test_anomaly \
+	tests/unit/decision/target/test_guards \
+	tests/unit/decision/target/test_hourly_baseline \
+	tests/unit/decision/target/test_reaction \
+	tests/unit/decision/target/test_target \
+	tests/unit/decision/target/test_target_size
 sim_baselines = tests/unit/decision/sim/baselines.h tests/unit/decision/sim/baseline_breakers.c \
 	tests/unit/decision/sim/baseline_hpa.c
 check_PROGRAMS += $(decision_tests)
 TESTS += $(decision_tests)
 EXTRA_DIST += \
-	tests/unit/decision/guards/fixture.h \
 	tests/unit/decision/breaker/fixture.h \
-	tests/unit/decision/policy/policy_fixture.h \
 	tests/unit/decision/circuit/circuit_fixture.h \
 	tests/unit/decision/evidence/sources_fixture.h \
+	tests/unit/decision/guards/fixture.h \
 	tests/unit/decision/pipeline/fixture.h \
+	tests/unit/decision/policy/policy_fixture.h \
 	tests/unit/decision/policy/schema_validator.h \
 	tests/unit/decision/sim/fixture.h
 
@@ -121,8 +121,8 @@ tests_unit_decision_circuit_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TES
 tests_unit_decision_circuit_test_breaker_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_trip_evidence_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_circuit_test_rule_properties_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_limits_test_budget_limit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_limits_test_budget_division_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_budget_test_limit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_budget_test_division_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_graph_test_call_graph_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_graph_test_unscaled_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_cpu_surge_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -139,7 +139,7 @@ tests_unit_decision_circuit_test_outlier_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_policy_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_policy_cache_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_rollout_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_policy_test_check_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_check_test_check_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_policy_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_subscriptions_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_replacement_test_outlier_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -200,13 +200,13 @@ sample_tests = \
 	tests/unit/decision/test_call_graph.py \
 	tests/unit/decision/test_cpu_surges.py \
 	tests/unit/decision/test_forced_sizes.py \
-	tests/unit/decision/test_hidden_queue.py \
-	tests/unit/decision/test_rivals.py \
-	tests/unit/decision/test_surges.py \
-	tests/unit/decision/test_overloads.py \
-	tests/unit/decision/test_work.py \
 	tests/unit/decision/test_harm_sample.py \
-	tests/unit/decision/test_rollout_sample.py
+	tests/unit/decision/test_hidden_queue.py \
+	tests/unit/decision/test_overloads.py \
+	tests/unit/decision/test_rivals.py \
+	tests/unit/decision/test_rollout_sample.py \
+	tests/unit/decision/test_surges.py \
+	tests/unit/decision/test_work.py
 if DAEMONS
 TESTS += $(sample_tests)
 endif
