@@ -122,7 +122,8 @@ def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
 
 
 def test_external_metric_of_the_datadog_guide_scales(plane, web):
-    blocks = code_blocks("src/docs/guides/datadog.md", "yaml", "External metrics on Kubernetes")
+    guide = "src/docs/guides/metric-sources.md"
+    blocks = code_blocks(guide, "yaml", "External metrics on Kubernetes")
     definition, spec = (
         yaml.safe_load(text.replace("perReplica", "per_replica")) for text in blocks
     )

@@ -18,7 +18,7 @@ from harness.fleet import FAST_ELECTION, code_blocks, free_port, wait_until, wri
 from harness.peers import peer, python_packages
 from harness.plugin_helpers import PACKAGE, conformance
 
-GUIDE = "src/docs/guides/datadog.md"
+GUIDE = "src/docs/guides/metric-sources.md"
 QUERY = "sum:shop.orders.waiting{service:checkout}"
 TARGET = "eu/shop/service/checkout"
 
@@ -231,7 +231,7 @@ def test_target_scales_on_a_query(api, make_fleet, tmp_path):
 def test_target_scales_on_dogstatsd(make_fleet, tmp_path):
     port = str(free_port())
     fleet, agent = follow_guide(make_fleet, tmp_path, "DogStatsD", "8135", port)
-    (example,) = code_blocks(GUIDE, "python")
+    (example,) = code_blocks(GUIDE, "python", "DogStatsD")
     script = f"import time\nwhile True: exec({example.replace('8135', port)!r}); time.sleep(0.1)"
 
     def has_calls():

@@ -57,7 +57,8 @@ def code_blocks(path, language, section=None):
     with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
         text = file.read()
     if section:
-        text = text.split(f"\n## {section}\n")[1].split("\n## ")[0]
+        _, level, text = re.split(rf"(?m)^(##+) {re.escape(section)}\n", text, maxsplit=1)
+        text = re.split(rf"(?m)^#{{2,{len(level)}}} ", text)[0]
     return re.findall(rf"^```{language}\n(.*?)^```", text, re.M | re.S)
 
 

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.skipif(
 
 FILES = "README.md", "src/docs/**/*.md", "policies/**/*.md", "policies/**/*.yaml"
 FILES += "contrib/examples/**/*.md", "contrib/examples/**/*.yaml"
+DATADOG_SECTION = re.compile(r"^## Datadog\n.*?(?=^## |\Z)", re.M | re.S)  # It has no PromQL.
 # A query is the value of a YAML member `query`, or an aggregation in backquotes.
 QUERY = re.compile(
     r"""\bquery: (?:'(.*?)'|"(.*?)"|>-?\n((?: +[^-\s].*\n)+?)(?= *(?:- |\w+: |```))|(\S.*))"""
@@ -25,8 +26,7 @@ def test_queries_are_steady_in_a_rolling_update(tmp_path):
         " ".join("".join(groups).split())
         for pattern in FILES
         for path in pathlib.Path(SOURCE).glob(pattern)
-        if path.name != "datadog.md"  # Its queries are not PromQL.
-        for groups in QUERY.findall(path.read_text())
+        for groups in QUERY.findall(DATADOG_SECTION.sub("", path.read_text()))
     ]
     assert sum("vllm:" in query for query in queries) >= 3, "a notation is not recognized"
     assert_steady_in_rolling_update(queries, tmp_path)
