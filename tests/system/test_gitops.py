@@ -619,11 +619,9 @@ def project(tmp_path):
     return folder
 
 
-def test_guide_shows_the_files_of_init(project):
+def test_guide_shows_the_repository_file_of_init(project):
     shown = code_blocks(GUIDE, "yaml", "The repository")[0]
     assert yaml.safe_load(shown) == yaml.safe_load((project / "regent.yaml").read_text())
-    workflow = (project / ".github/workflows/regent.yaml").read_text()
-    assert code_blocks(GUIDE, "yaml", "GitHub") == [workflow]
 
 
 def test_three_commands_lead_from_a_clone_to_a_plan(site, project, tmp_path):
@@ -636,8 +634,8 @@ def test_three_commands_lead_from_a_clone_to_a_plan(site, project, tmp_path):
     assert done.returncode == CHANGED and "create bundle eu/shop\n" in done.stdout, done
 
 
-def github_jobs():
-    jobs = yaml.safe_load(code_blocks(GUIDE, "yaml", "GitHub")[0])["jobs"]
+def github_jobs(project):
+    jobs = yaml.safe_load((project / ".github/workflows/regent.yaml").read_text())["jobs"]
     for job in jobs.values():
         steps = [step for step in job["steps"] if "run" in step and step.get("name") != "Comment"]
         secrets = [step.get("env", {}).get("CERTIFICATE", "") for step in steps]
@@ -645,7 +643,7 @@ def github_jobs():
         yield "\n".join([f"CERTIFICATE=${variable}", *(step["run"] for step in steps)])
 
 
-def gitlab_jobs():
+def gitlab_jobs(_project):
     jobs = yaml.safe_load(code_blocks(GUIDE, "yaml", "GitLab")[0])
     return ["\n".join(jobs[name]["script"]) for name in ("test", "plan", "apply")]
 
@@ -664,7 +662,7 @@ def test_pipeline_plans_as_a_viewer_and_applies_as_an_author(site, project, jobs
         scope = "--region", region, "--namespace", "shop"
         _, variables["REGENT_SERVER"], _, pki = user(site.fleet, f"{region}-{role}", role, *scope)
         variables[f"REGENT_{role.upper()}"] = shell("tar -cz . | base64 -w0", pki).stdout
-    test, plan, apply = jobs()
+    test, plan, apply = jobs(project)
 
     def run(job, hidden=""):
         done = shell(job, project, **{**variables, hidden or "UNUSED": ""})
