@@ -711,9 +711,10 @@ def test_slow_check_is_denied_before_envoy_fails_open(start, service, tmp_path):
 
 
 def test_example_of_the_guide_serves_a_downloaded_bundle():
-    with GuideReader("opa-server", ports=(8000, 8181)) as reader:
-        serve_bundle, start, ask = reader.blocks("sh")
+    with GuideReader("opa", ports=(8000, 8181)) as reader:
+        evaluate, serve_bundle, start, ask = reader.blocks("sh")
         reader.save("authz.rego", *reader.blocks("rego"))
+        assert reader.run(evaluate).strip() == "true"
         reader.run(serve_bundle)
         reader.save("opa.yaml", *reader.blocks("yaml"))
         reader.run(start)
