@@ -7,12 +7,22 @@ import concurrent.futures
 import itertools
 import json
 import os
+import re
 import shutil
 import signal
 
 import pytest
 from harness import peers
-from harness.fleet import SOURCE, USAGE, free_port, http_get, make_bundle, run_regent, wait_until
+from harness.fleet import (
+    SOURCE,
+    USAGE,
+    code_blocks,
+    free_port,
+    http_get,
+    make_bundle,
+    run_regent,
+    wait_until,
+)
 from harness.guide_reader import GuideReader
 from harness.proxy_helpers import Proxy
 
@@ -120,22 +130,27 @@ envoy() { exec "$PROXY" "$@" --concurrency 1 --disable-hot-restart -l warn; }
 """
 
 
-@pytest.mark.parametrize("guide,kind", [("proxies", "haproxy"), ("envoy", "envoy")])
-def test_example_of_the_guide_rejects_calls_while_the_service_is_down(guide, kind):
+@pytest.mark.parametrize("kind", ["haproxy", "envoy"])
+def test_example_of_the_guide_rejects_calls_while_the_service_is_down(kind):
     program = (
         peers.peer(kind)
         if kind == "envoy"
         else shutil.which(kind, path="/usr/sbin") or peers.installed(kind)
     )
-    with GuideReader(guide, {"PROXY": program}, (7421, 8080, 10000), GUIDE_PRELUDE) as reader:
+    with GuideReader("proxies", {"PROXY": program}, (7421, 8080, 10000), GUIDE_PRELUDE) as reader:
         start_regent, start_proxy, call = reader.blocks("sh")
+        (rejection,) = reader.blocks("text")
+        if kind == "envoy":
+            start_agent, start_proxy, *_ = code_blocks("src/docs/guides/proxies.md", "sh", "Envoy")
+            start_regent = re.sub(r"(?m)^regent-agent .*\n", start_agent, start_regent)
+            rejection = rejection.partition("\n\n")[0]  # Envoy's body is JSON.
         start_service = "python3 -m http.server 8080 --bind 127.0.0.1 & echo $! >service.pid"
         reader.run(start_service)
         reader.run(start_regent)
         reader.run(start_proxy.replace("regent integrate", "integrate"))
         reader.wait_for(call, "200 OK")
         reader.run("kill $(cat service.pid)")
-        reader.wait_for(call, *reader.blocks("text"))
+        reader.wait_for(call, rejection)
         reader.run(start_service)
         reader.wait_for(f"{call}regent explain circuit payments", "200 OK\npayments: closed")
 
