@@ -3,6 +3,7 @@
 #include "decision/pipeline/series.h"
 
 #include "base/typo_suggest.h"
+#include "decision/budget/member.h"
 #include "decision/evidence/unreported_load.h"
 #include "decision/limits/limits.h"
 
