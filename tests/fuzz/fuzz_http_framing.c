@@ -23,7 +23,7 @@ struct session {
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Counts the headers of the first head that begin with `prefix`. It stops at a bare LF, which
- * SECURITY.md leaves to the proxy. */
+ * the threat model leaves to the proxy. */
 static unsigned
 count_headers(struct str rest, const char *prefix)
 {

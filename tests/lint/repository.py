@@ -22,6 +22,7 @@ COUNTED_REPORTS = ("AT_ONCE", "AGENT", "SUSTAINED", "NOTICE")
 DECISION_README = "src/decision/README.md"
 ABLATION = "src/decision/ablation"
 FAILURE_MODES = "src/docs/guides/failure-modes.md"
+THREAT_MODEL = "src/docs/guides/threat-model.md"
 LIMITATIONS = "src/docs/limitations.md"
 TEST_REFERENCE = re.compile(r"^(?:  )?<!-- test: (tests/\S+)::(\w+) -->$", re.M)
 
@@ -97,6 +98,13 @@ def scripts_name_existing_paths():
                     yield f"{path}:{number}: {name} does not exist"
 
 
+def missing_tests(page, references):
+    for path, name in references:
+        definition = rf"^(def )?{name}\(|^TEST(_WITH)?\(\s*{name}[,)]"
+        if not exists(path) or not re.search(definition, read(path), re.M):
+            yield f"{page}: {path} has no test {name}"
+
+
 def each_failure_mode_names_existing_tests():
     """Covers each paragraph and list item."""
     text = re.sub(r"\n\n(?= *<!--)", "\n", read(FAILURE_MODES).strip())
@@ -104,10 +112,15 @@ def each_failure_mode_names_existing_tests():
         references = TEST_REFERENCE.findall(block)
         if len(references) != block.count("<!--") or not references and not block.startswith("#"):
             yield f'{FAILURE_MODES}: "{block[:50]}..." must end with lines of the form ' "<!-- test: tests/FILE::NAME -->"
-        for path, name in references:
-            definition = rf"^(def )?{name}\(|^TEST(_WITH)?\(\s*{name}[,)]"
-            if not exists(path) or not re.search(definition, read(path), re.M):
-                yield f"{FAILURE_MODES}: {path} has no test {name}"
+        yield from missing_tests(FAILURE_MODES, references)
+
+
+def threat_model_names_existing_tests():
+    text = read(THREAT_MODEL)
+    references = TEST_REFERENCE.findall(text)
+    if len(references) != text.count("tests/"):
+        yield f"{THREAT_MODEL}: name tests only in lines <!-- test: tests/FILE::NAME -->"
+    yield from missing_tests(THREAT_MODEL, references)
 
 
 def limitations_have_one_page():
@@ -202,6 +215,7 @@ RULES = [
     make_dist_ships_every_committed_file,
     scripts_name_existing_paths,
     each_failure_mode_names_existing_tests,
+    threat_model_names_existing_tests,
     limitations_have_one_page,
     each_limit_is_enforced_and_reported,
     decision_readme_covers_explain,

@@ -101,7 +101,8 @@ nodeAgents:
   enabled: false
   # Read each pod's CPU time and traffic every second, so that a target with a goal for CPU doubles
   # within seconds of a surge. This mounts the host's /proc and /sys/fs/cgroup read-only, which
-  # needs the Pod Security level "privileged" in the release's namespace. See SECURITY.md.
+  # needs the Pod Security level "privileged" in the release's namespace.
+  # See `regent help threat-model`.
   cpuCounters: false
   # If config has grpc-address, the Service also gets that port.
   # With pod-http-address: "", applications must use TLS.

@@ -238,7 +238,7 @@ def test_node_without_a_controller_has_no_way_to_the_keys(release, plane, args):
 def test_only_a_protected_label_stops_a_node_that_imitates_a_controller(
     release, plane, controller, certificates, is_safe, forgery
 ):
-    """SECURITY.md states both outcomes."""
+    """The threat model states both outcomes."""
     release.apply(*values(controller=controller, certificates=certificates))
     release.nodes_of("controller", 3)
     release.nodes_of("pki", 1)

@@ -54,7 +54,7 @@ AGENTS = (THIEF, "agent/us/n2")  # The second has the ID of an actuator of the v
 # The fields of the victim's results that do not depend on the time of the run.
 COMPARED = {"key", "desired", "state", "mode", "replicas", "principal", "role", "note"}
 # The recorded inputs of decisions depend on when a tick ran. The dashboard's annotations are a known
-# limitation in SECURITY.md.
+# weakness in threat-model.md.
 SKIPPED = {"recorded_inputs", "object_before", "input", "annotations"}
 
 
