@@ -198,7 +198,7 @@ def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory
 
 @pytest.mark.parametrize("proxy", ["haproxy", "nginx"])
 def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
-    """Follows the steps of uninstall.md that need no packages."""
+    """Follows the steps of `regent help uninstall` that need no packages."""
     fleet, port = make_fleet(0, "--scaling-interval", "1s"), free_port()
     with Site(proxy, "command", port) as site:
         agent = fleet.agent(
