@@ -26,7 +26,7 @@
     properties:
       scaleTargetRef:
         type: object
-        description: workload to scale; any resource with the scale subresource
+        description: workload to scale, which cannot be changed; any resource of this namespace with the scale subresource
         required: [name]
         x-kubernetes-validations: [{rule: self == oldSelf, message: scaleTargetRef is immutable}]
         properties:
@@ -100,7 +100,7 @@
     <<: *common_status
     key: *key
     bundleVersion: *bundle
-    state: {type: string, description: state of the breaker}
+    state: {type: string, description: 'state of the breaker: closed, open or half_open'}
 
 - names: {kind: PolicyBundle, plural: policybundles, singular: policybundle, shortNames: [rpb], categories: [regent]}
   scope: Cluster
@@ -129,7 +129,7 @@
           name: *name
       url: {type: string, description: URL of a bundle archive, minLength: 1, maxLength: 2048}
       folder: {type: string, description: 'folder of the archive that is the bundle, such as */policies', minLength: 1, maxLength: 512}
-      interval: {type: string, description: 'time between polls of the URL, such as 60s', maxLength: 32, pattern: '^([0-9]+[smh])+$'}
+      interval: {type: string, description: time between polls of the URL; default 60s, maxLength: 32, pattern: '^([0-9]+[smh])+$'}
   status:
     <<: *common_status
     version: &version {type: integer, description: version of the active bundle}

@@ -1,5 +1,5 @@
 /* Generates the manual's reference tables, as Markdown lists, from the X-macro tables
- * (.def files) and JSON Schemas that the programs themselves use. */
+ * (.def files), JSON Schemas and CustomResourceDefinitions that the programs themselves use. */
 #include "cli/manual/topics.h"
 #include "api/row/dialect.h"
 #include "api/row/row.h"
@@ -7,6 +7,7 @@
 #include "decision/pipeline/pipeline.h"
 #include "metrics/collect/config_keys.h"
 #include "value/duration.h"
+#include "value/yaml/yaml.h"
 #include "api/wire/wire.h"
 
 /* -- Schemas -------------------------------------------------------------- */
@@ -210,6 +211,67 @@ add_settings(struct str name, struct buf *out)
 	}
 	arena_free(arena);
 	return true;
+}
+
+/* -- Custom resources ----------------------------------------------------- */
+
+/* Appends the status fields of `kind` that all kinds have, or without `common` the others. */
+static void
+add_resource_status(struct arena *arena, struct value kinds, struct value kind, bool common,
+    struct buf *out)
+{
+	struct value fields = wire_get(kind, "status");
+
+	for (uint32_t i = 0; i < fields.len; i++) {
+		struct value name = fields.pairs[i].key;
+		bool is_common = true;
+
+		for (uint32_t k = 0; k < kinds.len; k++)
+			if (value_object_get(wire_get(kinds.items[k], "status"), name) == NULL)
+				is_common = false;
+		if (is_common == common)
+			add_member(arena_printf(arena, "status." STR_FMT, STR_ARG(value_str(name))),
+			    NULL, NULL, fields.pairs[i].val, out);
+	}
+}
+
+/* Appends the spec fields that exist only in Kubernetes. An entry without a type only amends a
+ * field of the target or circuit spec, which has a table of its own. */
+static void
+add_resource_spec(struct arena *arena, struct value kind, struct buf *out)
+{
+	struct value spec = wire_get(kind, "spec"), all = wire_get(spec, "properties"), own = all;
+
+	for (uint32_t i = 0; i < all.len; i++)
+		if (!value_defined(wire_get(all.pairs[i].val, "type")))
+			own = value_object_without(arena, own, all.pairs[i].key);
+	add_members("spec", "required",
+	    value_object_with(arena, spec, value_string_c("properties"), own), out);
+}
+
+/* Appends the table that is named after a kind, such as "RuleSet", or "resource_status" with
+ * the fields that all kinds share. */
+static bool
+add_resource(struct str name, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	bool found = str_eq_c(name, "resource_status");
+	struct value kinds;
+
+	MUST(yaml_to_data(arena, topic_file_text("crd_parts.yaml"), &kinds, NULL) == OK);
+	if (found)
+		add_resource_status(arena, kinds, kinds.items[0], true, out);
+	for (uint32_t i = 0; i < kinds.len && !found; i++) {
+		struct value kind = kinds.items[i];
+
+		found = str_eq(name, wire_str_or(wire_get(kind, "names"), "kind", STR("")));
+		if (found) {
+			add_resource_spec(arena, kind, out);
+			add_resource_status(arena, kinds, kind, false, out);
+		}
+	}
+	arena_free(arena);
+	return found;
 }
 
 /* -- Lists ---------------------------------------------------------------- */
@@ -513,5 +575,5 @@ reference_table_add(struct str name, struct buf *out)
 			add_entry(&lists[i].entries[k], out);
 		return true;
 	}
-	return add_settings(name, out) || add_schema(name, out);
+	return add_settings(name, out) || add_schema(name, out) || add_resource(name, out);
 }

@@ -106,6 +106,23 @@ def test_chart_has_the_generated_crds():
     assert current, f"run: regent cluster crds > {path}"
 
 
+def test_manual_lists_each_field_that_exists_only_in_kubernetes():
+    def listed(table):
+        return {line.split("`")[1] for line in regent("help", "--table", table).stdout.splitlines()}
+
+    common = listed("resource_status")
+    assert "status.conditions[].reason" in common
+    for crd in yaml.safe_load_all(regent("cluster", "crds").stdout):
+        kind = crd["spec"]["names"]["kind"]
+        parts = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
+        expected = {f"{part}.{name}" for part in parts for name in parts[part]["properties"]}
+        if kind in ("ScalingTarget", "Circuit"):  # The other fields are those of Regent's specs.
+            expected = {name for name in expected if name.startswith(("status", "spec.scaleTar"))}
+        own = listed(kind)
+        assert not own & common
+        assert {name for name in own | common if name.count(".") == 1} == expected
+
+
 def test_hpa_with_every_metric_type():
     (resource,), notes = run_import(manifest("hpa.yaml"))
     assert resource["metadata"] == {"name": "api", "labels": {"team": "no"}}

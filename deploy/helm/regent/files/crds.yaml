@@ -45,7 +45,7 @@ spec:
             properties:
               scaleTargetRef:
                 type: object
-                description: 'workload to scale; any resource with the scale subresource'
+                description: 'workload to scale, which cannot be changed; any resource of this namespace with the scale subresource'
                 properties:
                   apiVersion:
                     type: string
@@ -861,7 +861,9 @@ spec:
                     severity: {type: string, description: 'critical, warning or info'}
                     summary: {type: string, description: what is wrong}
               reason: {type: string, description: explanation of the current state}
-              state: {type: string, description: state of the breaker}
+              state:
+                type: string
+                description: 'state of the breaker: closed, open or half_open'
         required: [spec]
     served: true
     storage: true
@@ -926,7 +928,7 @@ spec:
                 minLength: 1
               interval:
                 type: string
-                description: 'time between polls of the URL, such as 60s'
+                description: 'time between polls of the URL; default 60s'
                 maxLength: 32
                 pattern: '^([0-9]+[smh])+$'
               url:
