@@ -10,8 +10,9 @@
  * keep between ticks is one value of a few hundred bytes. It is replicated with the decision, so a
  * new leader continues where the old one stopped.
  *
- * Invariants (tested in tests/unit/decision/guards):
- * 1. A decision is within the input's `min` and `max`.
+ * Invariants, which guards/guard_chain.c and limits/limits.c assert (base/invariant.h):
+ * 1. A decision is within the input's `min` and `max`. Only an outer scope's budget or an
+ *    unbounded override can leave them.
  * 2. Without evidence, only a limit or the end of a floor removes a replica.
  * 3. The guards' count differs from the count at the start of the period by no more than the
  *    rate limits allow. Additions and removals are netted, as in the Kubernetes HPA.

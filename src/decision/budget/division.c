@@ -659,4 +659,5 @@ budget_division_run(struct budget_division *division)
 	}
 	for (size_t i = 0; i < division->members.n; i++)
 		set_allowance(members[i]);
+	budget_division_assert(division);
 }

@@ -87,3 +87,6 @@ budget_amount(double units)
 {
 	return units / BUDGET_UNIT;
 }
+
+/* Aborts if a finished division violates an invariant, where base/invariant.h enables that. */
+void budget_division_assert(const struct budget_division *division);

@@ -2,6 +2,8 @@
  * limits, builds the trace, and updates the persisted state. */
 #include <assert.h>
 
+#include "base/invariant.h"
+#include "decision/evidence/evidence.h"
 #include "decision/guards/guards.h"
 #include "decision/limits/limits.h"
 
@@ -208,6 +210,36 @@ get_cause(const struct scale_input *in, const struct scale_decision *d, const ch
 	return d->desired == d->raw ? "" : last;
 }
 
+/* Returns true if `guard` has only moved the count from `before` toward the current decision, or is
+ * one of those that may do more. */
+static bool
+has_only_held_back(const struct guard_ctx *g, guard_function *guard, uint32_t before)
+{
+	const uint32_t desired = g->input->desired;
+
+	if (g->n >= MIN(before, desired) && g->n <= MAX(before, desired))
+		return true;
+	if (guard == guard_scale_out_check)
+		return g->memory->trial.phase == TRIAL_UNDOING && g->n == g->memory->trial.from;
+	if (guard == guard_floor_end)
+		return g->is_floor_end;
+	if (guard == guard_stabilization)
+		return g->input->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR;
+	if (guard == guard_zero)
+		return g->n == 1;
+	return guard == guard_windows && g->n > before;
+}
+
+static bool
+is_within_rates(const struct guard_ctx *g)
+{
+	struct scale_memory memory = *g->memory;
+	struct guard_ctx again = { g->arena, g->input, &memory, g->n };
+
+	guard_rates(&again);
+	return again.n == g->n || (again.n == 0 && g->n == 1); /* `zero` keeps the last replica. */
+}
+
 static void
 run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 {
@@ -217,6 +249,7 @@ run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 		g->always_trace = false;
 		g->until_ns = 0;
 		guards[i].run(g);
+		INVARIANT(has_only_held_back(g, guards[i].run, before));
 		if (g->n != before) {
 			d->cause = guards[i].name;
 			d->until_ns = g->until_ns;
@@ -230,6 +263,9 @@ run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 			trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", guards[i].name,
 			    g->n, g->reason);
 	}
+	INVARIANT(g->n >= g->input->desired || g->is_floor_end ||
+	    !evidence_is_absent(&g->input->evidence));
+	INVARIANT(is_within_rates(g));
 }
 
 void

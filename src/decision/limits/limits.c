@@ -17,6 +17,7 @@
  * keeps that count from growing, and the need decides when it falls. */
 #include <assert.h>
 
+#include "base/invariant.h"
 #include "decision/limits/limits.h"
 
 struct scale_limit {
@@ -307,6 +308,23 @@ explains_count(const struct scale_input *in, const struct scale_limit *limit, ui
 	    size_range_clamp(limit->range, in->proposal.replicas) == n;
 }
 
+/* Compares the count `n` with the rules and the bounds themselves, and not with their list. */
+static void
+assert_within_limits(const struct scale_input *in, uint32_t n, bool is_own_count)
+{
+	bool may_cut_floor = in->budget.reason != NULL || in->retired_limit != NULL;
+
+	if (in->override != NULL && in->override_unbounded)
+		return;
+	INVARIANT(n <= MAX(in->max, in->min));
+	INVARIANT(n >= MIN(in->min, in->max) || in->budget.reason != NULL);
+	if (in->override != NULL)
+		return;
+	INVARIANT(n <= limits_highest_count(in) || !is_own_count);
+	INVARIANT(n >= limits_stated_floor(in) || may_cut_floor || in->replacement.reason != NULL);
+	INVARIANT(in->budget.reason == NULL || n <= in->budget.replicas);
+}
+
 void
 limits_apply(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 {
@@ -340,6 +358,7 @@ limits_apply(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 	g->memory->is_capped = g->n == highest && highest < g->input->max;
 	d->is_own_count = limits_is_own_count(g->input, g->memory);
 	limits_record_own_count(g->input, g->memory, g->n);
+	assert_within_limits(g->input, g->n, d->is_own_count);
 }
 
 /* Returns true for a limit that comes from the circumstances, and not from a policy or a spec. */

@@ -8,6 +8,7 @@
 
 static const char *const ids[] = {
 #define RULE(id, ...) #id,
+#include "base/invariant.h"
 #include "decision/ablation.def"
 };
 
@@ -39,6 +40,8 @@ switches_init(int *argc, char ***argv)
 		switches.is_off[find_rule(names, len)] = true;
 		names += len + (names[len] == ',');
 	}
+	/* An invariant can rest on the rule that is off. */
+	invariants_enabled = memchr(switches.is_off, true, sizeof(switches.is_off)) == NULL;
 	ablation = &switches;
 }
 

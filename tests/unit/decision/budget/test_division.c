@@ -1,6 +1,7 @@
 /* Tests the division of budgets, on claims that the tests state. */
 #include "decision/budget/division.h"
 
+#include "base/invariant.h"
 #include "base/rng.h"
 #include "unit/harness.h"
 
@@ -428,4 +429,40 @@ TEST(random_needs_never_exceed_a_budget_and_then_settle)
 				fail_msg("seed %llu leaves room unused", (unsigned long long)seed);
 		}
 	}
+}
+
+static void
+set_random_state(struct member *m, struct rng *rng)
+{
+	set_random_need(m, rng, true);
+	m->size = (uint32_t)rng_below(rng, 8);
+	m->stopping = rng_below(rng, 4) == 0;
+	m->overdraft = rng_below(rng, 4) == 0 ? (uint32_t)rng_below(rng, m->size + 1) : 0;
+	m->unapplied = rng_below(rng, 6) == 0 ? (uint32_t)rng_below(rng, m->size + 1) : 0;
+	m->unready = rng_below(rng, 6) == 0 ? (uint32_t)rng_below(rng, m->size + 1) : 0;
+	m->waits_from = rng_below(rng, 6) == 0 ? m->size : 0;
+	m->own_max = rng_below(rng, 10) == 0 ? 1 + (double)rng_below(rng, 40) : 0;
+	m->is_approved = rng_below(rng, 2) == 0;
+	m->has_no_demand = rng_below(rng, 4) == 0;
+}
+
+/* The division asserts its own invariants, also in states that no earlier tick would leave. */
+TEST(invariants_hold_in_random_states)
+{
+	unsigned cuts = 0;
+
+	assert_true(invariants_enabled);
+	for (uint64_t seed = 0; seed < 20000; seed++) {
+		struct model x, before;
+		struct rng rng;
+
+		rng_seed(&rng, seed);
+		x = random_model(&rng);
+		for (struct member *m = x.m; m < x.m + x.n; m++)
+			set_random_state(m, &rng);
+		before = x;
+		tick(&x);
+		cuts += x.m[0].size < MIN(before.m[0].size, before.m[0].wanted);
+	}
+	assert_in_range(cuts, 1000, 19000); /* The states include full budgets, and ample ones. */
 }
