@@ -247,7 +247,9 @@ reference_topics = api circuit-details client-protocol commands configuration \
 	scenarios sources target
 manual_images = architecture autoscaling circuit-states cpu-surge decision hpa-comparison memory \
 	rollout slo-steps surge
-topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics)
+section_topics = $(shell sed -n 's/^<!-- topic: \(.*\) -->$$/\1/p' $(srcdir)/src/docs/*/*.md)
+topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics) \
+	$(section_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md src/docs/tutorial/haproxy.md \
 	src/docs/concepts.md src/docs/glossary.md src/docs/limitations.md \
 	$(guide_topics:%=src/docs/guides/%.md) \

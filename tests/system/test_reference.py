@@ -114,7 +114,7 @@ def test_every_schema_property_has_a_description():
 def test_every_page_is_listed_and_rendered_in_every_form():
     html = run_regent("help", "--html").out
     listed = run_regent("help", "topics").out
-    assert html.startswith("<!DOCTYPE html>") and not re.search("<!-- (table|end|test)", html)
+    assert html.startswith("<!DOCTYPE html>") and not re.search("<!-- (table|end|test|topic)", html)
     # The committed copy of a table must not appear beside the generated one.
     assert html.count("<li><code>actuator.plugin</code> (") == 1
     for topic, path in PAGES.items():
@@ -126,6 +126,34 @@ def test_every_page_is_listed_and_rendered_in_every_form():
         assert re.search(rf"^  {topic}  +\S", listed, re.M), topic
     anchors = set(re.findall(r' id="([^"]+)"', html))
     assert set(re.findall(r'<a href="#([^"]+)"', html)) <= anchors
+
+
+# These were pages of their own, so links and habits lead to them.
+SECTION_TOPICS = """agents circuit company-networks datadog envoy errors exporters feed files incidents
+    kubernetes-ingress logging manifest model-servers multi-region notifications oidc opa-server
+    overrides plugin retention retries settings uninstall audit backup restore""".split()
+
+
+def test_section_is_a_topic_in_every_form():
+    html, listed = run_regent("help", "--html").out, run_regent("help", "topics").out
+    marked = [
+        (name, page, title)
+        for page, path in PAGES.items()
+        for name, title in re.findall(r"^<!-- topic: (\S+) -->\n\n#+ (.*)", read(path), re.M)
+    ]
+    assert sorted(name for name, _, _ in marked) == sorted(SECTION_TOPICS)
+    for name, page, title in marked:
+        text = run_regent("help", name).out
+        assert f"{title}\n{'-' * len(title)}\n" in text and "\n===" not in text, name
+        assert text.endswith(f"This is a section of: regent help {page}\n"), name
+        man_page = run_regent("help", name, "--man").out
+        assert man_page.startswith(f".TH regent\\-{name} 7") and f"\\-{page} (7)" in man_page
+        assert html.count(f' id="{name}"') == 1 and re.search(rf"^    {name} ", listed, re.M), name
+
+
+def test_section_ends_at_the_next_heading_of_its_level():
+    text = help_text("circuit")
+    assert "error_percent" in text and "max_observation_age" not in text
 
 
 def pictures(topic):

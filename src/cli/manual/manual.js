@@ -21,7 +21,10 @@ for (const topic of topics) {
 }
 
 function showTopic() {
-  const target = document.getElementById(decodeURIComponent(location.hash.slice(1)));
+  // A topic can be a section of a page, whose name the anchors of its headings then have.
+  const [name, heading] = decodeURIComponent(location.hash.slice(1)).split("/");
+  const start = document.getElementById(name);
+  const target = document.getElementById(`${start?.closest("section")?.id}/${heading}`) ?? start;
   const current = target?.closest("section") ?? topics[0];
   results.hidden = true;
   for (const topic of topics) topic.hidden = topic !== current;

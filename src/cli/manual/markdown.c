@@ -64,7 +64,7 @@ link_target(const struct renderer *r, const char *url)
 	char *slash = strrchr(path, '/');
 
 	if (path[0] == '\0')
-		return r->topic;
+		return r->topic->page != NULL ? manual_find(r->manual, r->topic->page) : r->topic;
 	if (!str_ends_with(str_from_c(path), STR(".md")))
 		return NULL;
 	path[strlen(path) - strlen(".md")] = '\0';
@@ -137,6 +137,21 @@ slugify(char *text)
 	return text;
 }
 
+/* Gives the heading of a section that is a topic the anchor of that topic, too. */
+static void
+add_topic_anchor(const struct renderer *r, cmark_node *heading, const char *slug)
+{
+	for (size_t i = 0; i < r->manual->topics.n; i++) {
+		const struct topic *topic = &r->manual->topics.items[i];
+
+		if (topic->page == r->topic->name &&
+		    strcmp(slugify(arena_strdup(r->arena, topic->title)), slug) == 0)
+			append(heading,
+			    new_leaf(CMARK_NODE_HTML_INLINE,
+				arena_printf(r->arena, "<a id=\"%s\"></a>", topic->name)));
+	}
+}
+
 static void
 adapt_heading(const struct renderer *r, cmark_node *heading)
 {
@@ -148,6 +163,7 @@ adapt_heading(const struct renderer *r, cmark_node *heading)
 		    new_leaf(CMARK_NODE_HTML_INLINE,
 			arena_printf(r->arena, "<a id=\"%s/%s\"></a>", r->topic->name,
 			    slugify(text)))));
+		add_topic_anchor(r, heading, text);
 	} else if (r->form == MARKUP_MAN) {
 		/* The title is in NAME, so second-level headings are sections. */
 		MUST(cmark_node_set_heading_level(heading, MAX(level - 1, 1)));

@@ -146,11 +146,24 @@ score_section(const struct query *query, struct section *section)
 		section->score /= 2;
 }
 
-/* Splits a topic at its headings. Lines inside fenced code blocks are not headings. */
-static void
-split_topic(struct arena *arena, const struct topic *topic, struct sections *all)
+/* Returns the innermost topic that contains `line` of the page. */
+static const struct topic *
+topic_at(const struct manual *manual, const struct topic *page, struct str line)
 {
-	struct str text = topic->markdown;
+	const struct topic *found = page, *end = manual->topics.items + manual->topics.n;
+
+	for (const struct topic *t = page + 1; t < end && t->page != NULL; t++)
+		if (line.p >= t->markdown.p && line.p < t->markdown.p + t->markdown.len)
+			found = t;
+	return found;
+}
+
+/* Splits a page at its headings. Lines inside fenced code blocks are not headings. */
+static void
+split_page(struct arena *arena, const struct manual *manual, const struct topic *page,
+    struct sections *all)
+{
+	struct str text = page->markdown;
 	bool in_fence = false;
 
 	while (text.len > 0) {
@@ -160,7 +173,7 @@ split_topic(struct arena *arena, const struct topic *topic, struct sections *all
 		in_fence ^= str_starts_with(line, STR("```"));
 		if (!in_fence && str_starts_with(line, STR("#"))) {
 			size_t skip = strspn(line.p, "# ");
-			struct section section = { .topic = topic,
+			struct section section = { .topic = topic_at(manual, page, line),
 				.markdown = line,
 				.heading = str_from(line.p + skip, line.len - skip) };
 
@@ -237,7 +250,8 @@ manual_search(const struct manual *manual, const char *text, struct buf *out)
 
 	parse_query(text, &query);
 	for (i = 0; i < manual->topics.n; i++)
-		split_topic(arena, &manual->topics.items[i], &all);
+		if (manual->topics.items[i].page == NULL)
+			split_page(arena, manual, &manual->topics.items[i], &all);
 	for (i = 0; i < all.list.n; i++)
 		score_section(&query, &all.list.items[i]);
 	if (all.list.n > 0)

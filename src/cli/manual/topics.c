@@ -8,18 +8,16 @@
 #include "regent/version.h"
 
 #define TEST_PREFIX "<!-- test: "
+#define TOPIC_PREFIX "<!-- topic: "
 #define TABLE_PREFIX "<!-- table: "
-#define TABLE_SUFFIX " -->"
+#define COMMENT_SUFFIX " -->"
 #define TABLE_END "<!-- end of table -->"
 
 /* Other names of topics: common synonyms. */
 static const struct {
 	const char *alias, *name;
 } aliases[] = {
-	{ "audit", "retention" },
-	{ "backup", "disaster-recovery" },
 	{ "pki", "tls" },
-	{ "restore", "disaster-recovery" },
 	{ "role", "rbac" },
 	{ "upgrade", "upgrades" },
 };
@@ -98,44 +96,100 @@ manual_add_table(struct str name, struct str command_reference, struct buf *out)
 	return true;
 }
 
+/* Returns NAME from a line that consists of `prefix`, NAME and the end of a comment. */
+static struct str
+comment_name(struct str line, const char *prefix)
+{
+	return str_from(line.p + strlen(prefix),
+	    line.len - strlen(prefix) - strlen(COMMENT_SUFFIX));
+}
+
+struct section_mark {
+	struct str name;
+	size_t offset; /* in the preprocessed text */
+};
+
+struct section_marks {
+	VEC(struct section_mark) list;
+};
+
 /* Replaces the committed copy of each table with the generated one, which is never out of date and
- * has one row on each line, as the search needs. Also drops the names of tests, which a search must
- * not find. */
+ * has one row on each line, as the search needs. Also drops the comments, which a search must not
+ * find, and collects those that mark topics. */
 static void
-preprocess(struct str text, struct str command_reference, struct buf *out)
+preprocess(struct str text, struct str command_reference, struct section_marks *marks,
+    struct buf *out)
 {
 	while (text.len > 0) {
-		struct str line = markdown_next_line(&text), name;
+		struct str line = markdown_next_line(&text);
 
 		if (is_test_reference(line))
 			continue;
+		if (str_starts_with(line, STR(TOPIC_PREFIX))) {
+			struct section_mark mark = { comment_name(line, TOPIC_PREFIX), out->len };
+
+			vec_push(&marks->list, mark);
+			continue;
+		}
 		if (!str_starts_with(line, STR(TABLE_PREFIX))) {
 			buf_printf(out, STR_FMT "\n", STR_ARG(line));
 			continue;
 		}
-		name = str_from(line.p + strlen(TABLE_PREFIX),
-		    line.len - strlen(TABLE_PREFIX TABLE_SUFFIX));
-		MUST(manual_add_table(name, command_reference, out));
+		MUST(manual_add_table(comment_name(line, TABLE_PREFIX), command_reference, out));
 		while (text.len > 0 && !str_eq_c(line, TABLE_END))
 			line = markdown_next_line(&text);
 	}
 }
 
+/* Returns the topic that reaches from the heading after `mark` to the next of its level or above. */
+static struct topic
+find_section(struct arena *arena, const struct topic *page, struct section_mark mark)
+{
+	struct str text = str_from_c(page->markdown.p + mark.offset +
+	    strspn(page->markdown.p + mark.offset, "\n"));
+	struct topic section = { .name = arena_strndup(arena, mark.name.p, mark.name.len),
+		.group = page->group,
+		.page = page->name,
+		.markdown = text };
+	struct str line = markdown_next_line(&text);
+	const size_t level = strspn(line.p, "#");
+	bool in_fence = false;
+
+	assert(level > 0);
+	section.title = section.summary = arena_strndup(arena, line.p + level + 1,
+	    line.len - level - 1);
+	while (text.len > 0) {
+		line = markdown_next_line(&text);
+		in_fence ^= str_starts_with(line, STR("```"));
+		if (!in_fence && line.p[0] == '#' && strspn(line.p, "#") <= level) {
+			section.markdown.len = (size_t)(line.p - section.markdown.p);
+			break;
+		}
+	}
+	return section;
+}
+
 const struct manual *
 manual_load(struct arena *arena, struct str command_reference)
 {
-	struct manual *manual = load_contents(arena);
-	struct buf text = { 0 };
+	const struct manual *contents = load_contents(arena);
+	struct manual *manual = arena_zalloc(arena, sizeof(*manual));
 
-	for (size_t i = 0; i < manual->topics.n; i++) {
-		struct topic *topic = &manual->topics.items[i];
+	for (size_t i = 0; i < contents->topics.n; i++) {
+		struct topic page = contents->topics.items[i];
+		struct section_marks marks = { 0 };
+		struct buf text = { 0 };
 
-		buf_clear(&text);
-		preprocess(topic_file_text(arena_printf(arena, "%s.md", topic->name)),
-		    command_reference, &text);
-		topic->markdown = str_from_c(arena_strdup(arena, buf_cstr(&text)));
+		preprocess(topic_file_text(arena_printf(arena, "%s.md", page.name)),
+		    command_reference, &marks, &text);
+		page.markdown = str_from_c(arena_strdup(arena, buf_cstr(&text)));
+		avec_push(arena, &manual->topics, page);
+		for (size_t k = 0; k < marks.list.n; k++)
+			avec_push(arena, &manual->topics,
+			    find_section(arena, &page, marks.list.items[k]));
+		vec_fini(&marks.list);
+		buf_fini(&text);
 	}
-	buf_fini(&text);
 	return manual;
 }
 
@@ -163,7 +217,8 @@ manual_add_topic_list(const struct manual *manual, struct buf *out)
 		if (topic->group != group)
 			buf_printf(out, "\n%s:\n", topic->group);
 		group = topic->group;
-		buf_printf(out, "  %-20s  %s\n", topic->name, topic->summary);
+		buf_printf(out, topic->page == NULL ? "  %-20s  %s\n" : "    %-18s  %s\n",
+		    topic->name, topic->summary);
 	}
 }
 
@@ -171,6 +226,8 @@ void
 manual_add_text(const struct manual *manual, const struct topic *topic, struct buf *out)
 {
 	markdown_render(manual, topic, topic->markdown, MARKUP_TEXT, out);
+	if (topic->page != NULL)
+		buf_printf(out, "\nThis is a section of: regent help %s\n", topic->page);
 }
 
 void
@@ -186,7 +243,10 @@ manual_add_man(const struct manual *manual, const struct topic *topic, struct bu
 	markup_escape(str_from_c(topic->summary), MARKUP_MAN, out);
 	buf_add_c(out, "\n.SH DESCRIPTION\n");
 	markdown_render(manual, topic, body, MARKUP_MAN, out);
-	buf_add_c(out, ".SH SEE ALSO\n.BR regent (1)\n");
+	buf_add_c(out, ".SH SEE ALSO\n");
+	if (topic->page != NULL)
+		buf_printf(out, ".BR regent\\-%s (7),\n", topic->page);
+	buf_add_c(out, ".BR regent (1)\n");
 }
 
 static void
@@ -201,6 +261,8 @@ add_navigation(const struct manual *manual, struct buf *out)
 	for (size_t i = 0; i < manual->topics.n; i++) {
 		const struct topic *topic = &manual->topics.items[i];
 
+		if (topic->page != NULL)
+			continue;
 		if (topic->group != group)
 			buf_printf(out, "<p>%s</p>\n", topic->group);
 		group = topic->group;
@@ -226,6 +288,8 @@ manual_add_html(const struct manual *manual, struct buf *out)
 	for (size_t i = 0; i < manual->topics.n; i++) {
 		const struct topic *topic = &manual->topics.items[i];
 
+		if (topic->page != NULL)
+			continue;
 		buf_printf(out, "<section id=\"%s\">\n", topic->name);
 		markdown_render(manual, topic, topic->markdown, MARKUP_HTML, out);
 		buf_add_c(out, "</section>\n");

@@ -6,7 +6,8 @@
  * 2. The lines from "<!-- table: NAME -->" to "<!-- end of table -->" are replaced by a table
  *    generated from the code, so that the reference cannot drift from the programs. They
  *    hold a copy for readers of the repository, which `make update-tables` writes.
- * 3. tests/system/test_reference.py checks the links and runs the examples.
+ * 3. A line "<!-- topic: NAME -->" makes the section under the next heading a topic too.
+ * 4. tests/system/test_reference.py checks the links and runs the examples.
  *
  * The embedded files are trusted: a malformed one is a bug and aborts. Functions named
  * *_add* append to the caller's buffer. Call them from one thread only. */
@@ -30,12 +31,14 @@ void template_substitute(struct buf *text, const char *name, const char *suffix,
 
 struct topic {
 	const char *name; /* the argument of `regent help` */
-	const char *group, *title, *summary; /* from the table of contents */
+	const char *group, *title,
+	    *summary; /* from the table of contents, or a section's heading */
+	const char *page; /* the topic that contains this section, or NULL for a page */
 	struct str markdown; /* with the generated tables expanded */
 };
 
 struct manual {
-	VEC(struct topic) topics; /* in reading order */
+	VEC(struct topic) topics; /* in reading order, so each page precedes its sections */
 };
 
 /* Loads all topics into `arena`. `command_reference` is the Markdown for the table
