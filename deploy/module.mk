@@ -12,6 +12,7 @@ EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/debian/regentd.yaml deploy/debian/rules deploy/debian/sbom \
 	deploy/debian/regent-agent.postinst deploy/debian/regentd.postinst \
 	deploy/debian/libraries deploy/debian/version-bounds
+EXTRA_DIST += deploy/README.md
 EXTRA_DIST += deploy/argocd deploy/helm deploy/istio # tested by tests/integration/kubernetes
 EXTRA_DIST += deploy/sample-shop # tested by tests/integration/kubernetes/get_started.py
 EXTRA_DIST += deploy/compose # tested by tests/integration/peers/test_compose_example.py

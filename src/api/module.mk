@@ -124,3 +124,5 @@ src_api_libapi_la_SOURCES = \
 	src/api/wire/sample.h \
 	src/api/wire/wire.c \
 	src/api/wire/wire.h
+
+EXTRA_DIST += src/api/README.md

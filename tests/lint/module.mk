@@ -1,5 +1,6 @@
 # Lint rules for the architecture, the coding style and the repository, and standard linters.
 dist_check_SCRIPTS += tests/lint/lint.py tests/lint/linters.py tests/lint/new_code.py
+EXTRA_DIST += tests/lint/README.md
 EXTRA_DIST += tests/lint/layers.py tests/lint/manual_tables.py tests/lint/repository.py \
 	tests/lint/sources.py tests/lint/style.py tests/lint/tools.py tests/lint/baseline \
 	tests/lint/clang-tidy.yaml tests/lint/mypy.ini tests/lint/ruff.toml
