@@ -10,3 +10,8 @@ TESTS += tests/lint/lint.py tests/lint/linters.py tests/lint/new_code.py
 .PHONY: update-tables
 update-tables: regent$(EXEEXT)
 	python3 $(srcdir)/tests/lint/manual_tables.py
+
+# Rewrites the recorded decisions of the worked examples.
+.PHONY: update-examples
+update-examples: regent$(EXEEXT)
+	REWRITE_EXAMPLES=1 $(srcdir)/tests/lib/py $(srcdir)/tests/system/test_worked_examples.py

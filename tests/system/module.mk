@@ -81,6 +81,7 @@ system_tests = \
 	tests/system/test_reaction.py \
 	tests/system/test_readme.py \
 	tests/system/test_reference.py \
+	tests/system/test_worked_examples.py \
 	tests/system/test_report.py \
 	tests/system/test_retired.py \
 	tests/system/test_revocation.py \
@@ -110,7 +111,7 @@ system_tests = \
 	tests/system/attack/test_region_isolation.py \
 	tests/system/attack/test_tenancy.py
 TESTS += $(system_tests)
-EXTRA_DIST += $(system_tests) tests/system/conftest.py
+EXTRA_DIST += $(system_tests) tests/system/conftest.py tests/system/examples
 
 # A regentd that applies some entries differently, for test_divergence.py.
 check_PROGRAMS += tests/system/regentd-diverging

@@ -439,7 +439,7 @@ def test_every_command_and_flag_named_in_markdown_exists():
 def examples():
     """Yields the shell code under the heading "Example" of each page."""
     for topic, path in PAGES.items():
-        for section in re.findall(r"^###? Example\n(.*)", read(path), re.M | re.S):
+        for section in re.findall(r"^#+ Example.*?\n(.*?)(?=^##+ |\Z)", read(path), re.M | re.S):
             yield "".join(shell_blocks(section)).replace("/tmp/example", f"/tmp/{topic}")
 
 
