@@ -212,7 +212,8 @@ class Shop:
         opt = self.hosts.opt
         shutil.copytree(HERE / "apps", opt / "apps")
         shutil.copytree(f"{SOURCE}/contrib/clients/python/regent", opt / "apps/regent")
-        shutil.copy(f"{SOURCE}/tests/lib/harness/queue_jobs.py", opt / "apps")
+        for name in "queue_jobs", "open_loop":
+            shutil.copy(f"{SOURCE}/tests/lib/harness/{name}.py", opt / "apps")
         for name in PYTHON_PEERS:
             shutil.copytree(peers.peer(name), opt / name)
         self.hosts.run(f"python3 -m compileall -q {opt}")  # The machines cannot write to /opt.

@@ -29,8 +29,8 @@ import time
 import results
 from harness import namespaces
 from harness.fleet import write
+from pools import OBSERVE_S, STARTUP_S, Pools
 from shop import EVENTS
-from trial import OBSERVE_S, STARTUP_S, Trial
 
 # The load runs for this long before the event. The HPA needs three of its periods. In this order,
 # no two trials of the step begin their event together.
@@ -48,8 +48,8 @@ TRIES = 3
 def play_trial(options):
     namespaces.enter(CPU_WEIGHT)  # Every process ends with the script.
     (event,), (controller,) = options.events, options.controllers
-    trial = Trial(options.folder, event, controller, options.rate, options.seed)
-    write(options.folder, "record.json", json.dumps(trial.run(WARM_UP_S[controller])))
+    pools = Pools(options.folder, event, controller, options.rate, options.seed)
+    write(options.folder, "record.json", json.dumps(pools.run(WARM_UP_S[controller])))
 
 
 def run_trial(options, event, controller, seed):

@@ -4,8 +4,7 @@ import dataclasses
 import math
 import statistics
 
-from shop import ENTRY, SERVICES
-from trial import EVENT_S, RECOVERY_S
+from shop import ENTRY, EVENT_S, RECOVERY_S, SERVICES
 
 END_S = EVENT_S + RECOVERY_S
 INSTANT_S = 1e-6
@@ -27,7 +26,7 @@ WORST_OF_ROUNDS = "late", "replay_differs"
 
 @dataclasses.dataclass
 class Record:
-    """The result of Trial.run(). Its times are seconds since the start of the event."""
+    """The result of Pools.run(). Its times are seconds since the start of the event."""
 
     first: dict
     needs: dict

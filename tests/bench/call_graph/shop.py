@@ -1,8 +1,10 @@
 """The five services of bench_call_graph.py, in the shape of Online Boutique, and their true need."""
 import collections
+import json
 import math
 
 UTILIZATION = 0.7  # The goal of Regent, of the oracle and of the HPA.
+EVENT_S, RECOVERY_S = 120, 20
 SIGMA = 0.5  # of the lognormal times
 
 # A service works for `own_s`, and then calls each callee with its probability, one after the other.
@@ -52,3 +54,21 @@ def draw_plan(rng, name, state):
         for callee, share in SERVICES[name].callees.items()
         if rng.random() < share
     ]
+
+
+class Load:
+    """The visitors of one event, as the twin of a Trial. Late calls make the script repeat it."""
+
+    tries, after_s, tick_s, late_max_s = 1, RECOVERY_S, 0, math.inf
+
+    def __init__(self, event, rate):
+        self.event, self.rate = event, rate
+
+    def state(self, second):
+        return self.event if 0 <= second < EVENT_S else CALM
+
+    def rate_at(self, second):
+        return self.rate * self.state(second).load
+
+    def draw_work(self, rng, second):
+        return json.dumps(draw_plan(rng, ENTRY, self.state(second)), separators=",:")

@@ -15,14 +15,7 @@ for the finished phases. These files in the output directory are kept up to date
     explain/                          `regent explain target --json`, every 15 s
     logs/, prometheus/                the daemons' logs, and Prometheus's database
 """
-import argparse
 import asyncio
-import concurrent.futures
-import contextlib
-import gc
-import os
-import resource
-import signal
 import tempfile
 import time
 
@@ -37,30 +30,26 @@ from harness.docker_engine import DockerEngine
 from harness.fleet import write
 from harness.kubelet import KubeletCluster
 from schedule import SERVICES, WARM_UP
+from testbed import Testbed, argument_parser
 
-CPU_WEIGHT = 32  # Other work on the machine must not look like overload.
+CPU_WEIGHT = 32
 OBSERVE_S = 3
 STAGGER_S = 45  # Between the events of two services, so that few containers start at once.
 
 
-class Testbed:
+class Run:
     """The platforms, Regent and the cases of one run."""
 
-    def __init__(self, options, cases):
-        self.options, self.output, self.cases = options, options.output, cases
+    def __init__(self, testbed, cases):
+        self.testbed, self.output, self.cases = testbed, testbed.output, cases
         self.services = [case.service for case in cases]
         self.platforms, self.autoscaler, self.begin = [], None, time.time()
-        self.stalls_s = [0]
-
-    def log(self, line):
-        with open(f"{self.output}/progress.log", "a", encoding="utf-8") as file:
-            print(time.strftime("%T"), line, file=file)
 
     def unfinished(self):
         return [case for case in self.cases if not case.is_finished]
 
     async def start(self):
-        logs, cluster = f"{self.output}/logs", None
+        logs, cluster = self.testbed.logs, None
         engine = DockerEngine(logs).start()
         compose.start_traefik(logs)
         compose.start_prometheus(self.services, f"{self.output}/prometheus", logs)
@@ -73,7 +62,7 @@ class Testbed:
             self.platforms.append(namespace)
         for case in self.cases:
             await case.start(namespace if case.service.server == "pod" else project)
-            self.log(f"started {case.name}")
+            self.testbed.log(f"started {case.name}")
         self.autoscaler = Autoscaler(self.output, engine, project.file, cluster)
         self.observe()
 
@@ -88,20 +77,10 @@ class Testbed:
         while self.unfinished():
             await asyncio.gather(asyncio.to_thread(function), asyncio.sleep(interval_s))
 
-    async def log_progress(self):
-        """Logs the cases, and the CPU use and the client's stalls, which show a busy machine."""
-        while self.unfinished():
-            begin, cpu_s, stall_s = time.monotonic(), namespaces.cpu_time_s(), 0
-            while (before := time.monotonic()) < begin + LINE_S:
-                await asyncio.sleep(0.1)
-                stall_s = max(stall_s, time.monotonic() - before - 0.1)
-            self.stalls_s.append(stall_s)
-            for case in self.unfinished():
-                for line in case.progress_lines():
-                    self.log(line)
-            cores = (namespaces.cpu_time_s() - cpu_s) / LINE_S
-            self.log(f"testbed  cores={cores:.2f} stall={stall_s:.2f}")
-            gc.freeze()  # A collection that visits all recorded calls would stall the client.
+    def log_progress(self):
+        for case in self.unfinished():
+            for line in case.progress_lines():
+                self.testbed.log(line)
 
     def write_results(self):
         """Writes the rows, the table and the charts, and returns the rows."""
@@ -113,14 +92,14 @@ class Testbed:
                 write(self.output, f"{case.name}.svg", chart.draw(case))
         cores = namespaces.cpu_time_s() / (time.time() - self.begin)
         rows += figures.row("testbed.cpu", cores, "cores") + "\n"
-        rows += figures.row("testbed.longest_stall", max(self.stalls_s), "s") + "\n"
+        rows += figures.row("testbed.longest_stall", self.testbed.longest_stall_s, "s") + "\n"
         write(self.output, "rows.txt", rows)
         write(self.output, "table.md", figures.table(self.cases))
         return rows
 
     async def play(self):
         await asyncio.sleep(60 * WARM_UP.minutes)
-        await asyncio.to_thread(self.autoscaler.apply, self.services, self.options.targets)
+        await asyncio.to_thread(self.autoscaler.apply, self.services, self.testbed.options.targets)
         await asyncio.gather(
             *(case.play(STAGGER_S * index) for index, case in enumerate(self.cases)),
             self.repeat(
@@ -131,25 +110,18 @@ class Testbed:
 
     async def run(self):
         await self.start()
-        loop = asyncio.get_running_loop()
-        loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(4 + len(self.cases)))
-        tasks = asyncio.gather(
+        work = [
             self.play(),
             self.repeat(OBSERVE_S, self.observe),
-            self.log_progress(),
-            *(case.send_load(self.options.seed) for case in self.cases),
-        )
-        loop.add_signal_handler(signal.SIGTERM, tasks.cancel)
-        with contextlib.suppress(asyncio.CancelledError):
-            await tasks
+            self.repeat(LINE_S, self.log_progress),
+            *(case.send_load(self.testbed.options.seed) for case in self.cases),
+        ]
+        await self.testbed.run(work, LINE_S)
         print(self.write_results(), end="", flush=True)
 
 
 def main():
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("output", type=os.path.abspath, help="a new directory for the results")
+    parser = argument_parser(__doc__)
     for flag, names in (
         ("--services", [service.name for service in SERVICES]),
         ("--phases", sorted({phase.name for service in SERVICES for phase in service.phases})),
@@ -159,7 +131,6 @@ def main():
             flag, nargs="+", choices=names, default=names, metavar="NAME", help=text
         )
     parser.add_argument("--targets", metavar="FILE", help="use this manifest, and not regent init")
-    parser.add_argument("--seed", type=int, default=1, help="the seed of the load")
     options = parser.parse_args()
     cases = [
         Case(service, phases)
@@ -169,13 +140,7 @@ def main():
     ]
     if not cases:
         parser.error("none of the services has one of the phases")
-    if os.path.exists(options.output):
-        parser.error(f"{options.output} exists already")
-    namespaces.enter(CPU_WEIGHT)
-    os.environ.update(GOMAXPROCS="1", GOGC="400")  # The Go programs then use less CPU time.
-    os.makedirs(f"{options.output}/logs")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    asyncio.run(Testbed(options, cases).run())
+    asyncio.run(Run(Testbed(options, CPU_WEIGHT), cases).run())
 
 
 if __name__ == "__main__":

@@ -7,10 +7,8 @@ so only sets the size, as the HPA and KEDA do. A job survives if its worker can 
 The script needs root, and runs the programs in $builddir. It prints the arguments of `row` in
 contrib/bench.
 """
-import argparse
 import copy
 import json
-import os
 import random
 import statistics
 import tempfile
@@ -20,10 +18,10 @@ import urllib.request
 import pods
 from compose import APP_PORT, PROJECT
 from figures import row
-from harness import namespaces
 from harness.docker_engine import PYTHON, DockerEngine
 from harness.fleet import Fleet, wait_until
 from harness.kubelet import KubeletCluster
+from testbed import Testbed, argument_parser
 
 CPU_WEIGHT = 8
 WORKERS, BUSY, REMAINING = 10, 3, 5
@@ -32,19 +30,17 @@ DELAY_GOAL_S, DELAY_FLOOR_S = 2, 5
 ARMS = {"regent": {"running": True}, "control": {}}
 
 
-def start_testbed(output, *controller_flags):
+def start_cluster(options, *controller_flags):
     """Returns a cluster with a real kubelet, a fleet and its agent, in private namespaces."""
-    namespaces.enter(CPU_WEIGHT)
-    os.environ.update(GOMAXPROCS="1", GOGC="400")  # The Go programs then use less CPU time.
-    os.makedirs(output, exist_ok=True)
-    DockerEngine(output).start()
-    cluster = KubeletCluster(tempfile.mkdtemp(prefix="cluster-"), output).start()
+    logs = Testbed(options, CPU_WEIGHT).logs
+    DockerEngine(logs).start()
+    cluster = KubeletCluster(tempfile.mkdtemp(prefix="cluster-"), logs).start()
     cluster.namespace(PROJECT)
     fleet = Fleet(1, *controller_flags)
     flags = *cluster.agent_flags(), "--observe-interval", "5s"
     agent = fleet.agent("kubernetes", "local", *flags, hook=(), start=False)
     for process in fleet.processes():
-        process.log = f"{output}/regent-{process.id}.log"
+        process.log = f"{logs}/regent-{process.id}.log"
     fleet.start()
     agent.start()
     return cluster, fleet, agent
@@ -126,15 +122,11 @@ def rows(name, results):
 
 
 def main():
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("output", type=os.path.abspath, help="a directory for the logs")
+    parser = argument_parser(__doc__)
     parser.add_argument("--rounds", type=int, default=10, help="the scale-ins of each arm")
     parser.add_argument("--arms", nargs="+", choices=ARMS, default=list(ARMS))
-    parser.add_argument("--seed", type=int, default=1, help="chooses the busy workers")
     options = parser.parse_args()
-    cluster, fleet, _ = start_testbed(options.output, "--scaling-interval", "1s")
+    cluster, fleet, _ = start_cluster(options, "--scaling-interval", "1s")
     for name in options.arms:
         workers, generator = Workers(cluster, fleet, name), random.Random(options.seed)
         results = [workers.play_round(generator) for _ in range(options.rounds)]

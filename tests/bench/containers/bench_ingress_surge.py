@@ -21,7 +21,7 @@ from compose import PROJECT
 from cpu_surge.chart import PODS_CPU_WEIGHT
 from harness import namespaces
 from harness.docker_engine import DockerEngine
-from harness.fleet import OK, SOURCE, run_regent, write
+from harness.fleet import SOURCE, run_regent
 from harness.kubernetes_nodes import (
     MultiNodeCluster,
     import_envoy_image,
@@ -30,17 +30,22 @@ from harness.kubernetes_nodes import (
     is_ready,
 )
 from schedule import WORKERS
-from surge import results, scalers, trial
-from surge.platforms import Kubelet
-from surge.runner import Runner, main, raise_priority
-from surge.scenarios import REPLICAS_MAX, REPLICAS_MIN, SLO_S, Twin, need
+from surge import results
+from surge.platforms import Deployments
+from surge.scenarios import REPLICAS_MAX, REPLICAS_MIN, SLO_S, Twin
+from surge.timetable import Timetable, main
+from testbed import raise_priority
 
 STEP_S, AFTER_S = 120, 330  # The HPA has then met the SLO, and scaled in again.
 # Both twins step at once, and the next part begins when their step has ended.
+STEP = {"platform": "ingress", "load": 3, "event_s": STEP_S, "after_s": AFTER_S}
 TWINS = [
-    Twin(part, name, name, "ingress", load=3, event_s=STEP_S, after_s=AFTER_S, slot_s=slot_s)
-    for part in ("ingress", "replaced_proxy")
-    for name, slot_s in (("regent", 0), ("hpa", STEP_S + 0.3))
+    twin
+    for part, fault in (("ingress", ""), ("replaced_proxy", "replaced_proxy"))
+    for twin in (
+        Twin(part, "regent", "regent", fault=fault, slot_s=0, **STEP),
+        Twin(part, "hpa", "hpa", slot_s=STEP_S + 0.3, **STEP),
+    )
 ]
 # The highest acceptable values. Each other row is only information.
 STEP_BOUNDS = {
@@ -70,15 +75,15 @@ def route_to(config, names):
     return json.dumps(config)
 
 
-class Ingress(Kubelet):
+class Ingress(Deployments):
     """A real node with the chart, and the sample's Envoy pods in front of all trials."""
 
     OVERHEAD_MS = 1800  # A step's first new pod then serves 5 s after the order.
 
-    def __init__(self, engine):
+    def __init__(self, testbed, engine):
         text = pathlib.Path(SOURCE, "deploy/sample-shop/ingress.yaml").read_text()
         self.manifests = {each["kind"]: each for each in yaml.safe_load_all(text)}
-        super().__init__(engine)
+        super().__init__(testbed, engine)
         for number in 1, 2, 3:
             self.cluster.add_volume(f"controller-{number}")
         self.cluster.helm(
@@ -87,7 +92,8 @@ class Ingress(Kubelet):
             f"--set-json=ingressProxies={json.dumps(PROXIES)}",
             "--wait",
         )
-        self.admin_socket, self.address = self.cluster.link_admin_socket(), None
+        socket, self.proxy_address = self.cluster.link_admin_socket(), None
+        testbed.run_regent = lambda *args: run_regent(*args, "--socket", socket)
 
     def start_cluster(self, engine):
         (envoy,) = self.manifests["Deployment"]["spec"]["template"]["spec"]["containers"]
@@ -106,7 +112,7 @@ class Ingress(Kubelet):
         self.cluster.kubectl("apply", "-f-", stdin=yaml.safe_dump_all(self.manifests.values()))
         self.cluster.wait_ready_replicas(ENVOY, 2)
         service = self.cluster.get(f"/api/v1/namespaces/{PROXY_NAMESPACE}/services/envoy")["spec"]
-        self.address = service["clusterIP"], service["ports"][0]["port"]
+        self.proxy_address = service["clusterIP"], service["ports"][0]["port"]
         ip(f"route add {service['clusterIP']} via {self.cluster.nodes['node-1'].address}")
 
     def replace_proxy(self):
@@ -114,84 +120,50 @@ class Ingress(Kubelet):
         first, _ = filter(is_ready, self.cluster.get(pods)["items"])
         self.cluster.delete(f"{pods}/{first['metadata']['name']}")
 
-    def delete(self, name):
-        for kind in "scalingtarget", "hpa":
-            self.cluster.kubectl("-n", PROJECT, "delete", kind, name, "--ignore-not-found")
-        super().delete(name)
+    def add(self, trial):
+        super().add(trial)
+        trial.reuses_connections = False  # kube-proxy then sends each call to a ready Envoy pod.
 
+    def address(self, _trial):
+        return self.proxy_address
 
-class Trial(trial.Trial):
-    """Each call has a new connection, so that kube-proxy sends it to an Envoy pod that is ready."""
-
-    def __init__(self, testbed, twin, index):
-        super().__init__(testbed, twin, index)
-        self.key = f"default/{PROJECT}/deployment/{self.name}"
-
-    def address(self):
-        return self.platform.address
-
-    def send(self, work_ms, on_response):
-        while self.idle:
-            self.idle.pop().close()
-        super().send(work_ms, on_response)
-
-    def start(self):
-        write(self.folder, "delay", "0")
-        self.platform.create(self, need(1))
-
-    async def autoscale(self):
-        if self.twin.scaler != "regent":
-            await super().autoscale()
-            return
+    async def apply_target(self, trial):
         target = {
             "apiVersion": "regent.example/v1alpha1",
             "kind": "ScalingTarget",
-            "metadata": {"namespace": PROJECT, "name": self.name},
+            "metadata": {"namespace": PROJECT, "name": trial.name},
             "spec": {
-                "scaleTargetRef": {"name": self.name},
+                "scaleTargetRef": {"name": trial.name},
                 "min": REPLICAS_MIN,
                 "max": REPLICAS_MAX,
                 "concurrency": WORKERS,
                 "slo": {"p99Latency": f"{SLO_S}s"},
-                "ingressBackends": [self.name],
+                "ingressBackends": [trial.name],
             },
         }
-        await asyncio.to_thread(self.platform.cluster.create, target)
-        await scalers.save_explanations(self, [("target", self.key)])
-
-    async def play_event(self):
-        event = asyncio.create_task(super().play_event())
-        if (self.twin.part, self.twin.scaler) == ("replaced_proxy", "regent"):
-            await scalers.sleep_until(self.begin)
-            await asyncio.to_thread(self.platform.replace_proxy)
-        await event
-
-    def close(self):
-        self.platform.delete(self.name)
-
-
-class Testbed(Runner):
-    """The cluster and the trials."""
-
-    def __init__(self, options, twins):
-        super().__init__(options, results.Results(bounds=BOUNDS))
-        raise_priority()  # Kubernetes inherits this, and the clients then get more.
-        self.ingress = Ingress(DockerEngine(f"{self.output}/logs").start("--iptables=false"))
-        self.platforms = {"ingress": self.ingress}
-        self.trials = [Trial(self, twin, i) for i in range(options.rounds) for twin in twins]
-        self.ingress.start_proxies([each.name for each in self.trials])
-        raise_priority(-15)
-
-    async def regent(self, *args):
-        result = await asyncio.to_thread(run_regent, *args, "--socket", self.ingress.admin_socket)
-        assert result.code == OK, result
-        return result.out
+        await asyncio.to_thread(self.cluster.create, target)
+        return [("target", self.key(trial))]
 
     async def read_decisions(self, trial):
-        await scalers.read_decisions(trial)
+        await super().read_decisions(trial)
         for namespace in "regent", PROXY_NAMESPACE:
-            self.ingress.cluster.save_pod_logs(namespace)
+            self.cluster.save_pod_logs(namespace)
+
+    def close(self, trial):
+        for kind in "scalingtarget", "hpa":
+            self.cluster.kubectl("-n", PROJECT, "delete", kind, trial.name, "--ignore-not-found")
+        self.delete(trial.name)
+
+
+async def set_up(testbed, twins):
+    raise_priority()  # Kubernetes inherits this, and the clients then get more.
+    ingress = Ingress(testbed, DockerEngine(testbed.logs).start("--iptables=false"))
+    rounds = [(twin, i) for i in range(testbed.options.rounds) for twin in twins]
+    timetable = Timetable(testbed, {"ingress": ingress}, rounds, results.Results(bounds=BOUNDS))
+    ingress.start_proxies([each.name for each in timetable.trials])
+    raise_priority(-15)
+    return timetable
 
 
 if __name__ == "__main__":
-    main(__doc__, Testbed, TWINS)
+    main(__doc__, set_up, TWINS)

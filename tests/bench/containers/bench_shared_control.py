@@ -10,16 +10,15 @@ The policy wants 8 replicas of each of two Deployments:
 The script needs root, and runs the programs in $builddir. It prints the arguments of `row` in
 contrib/bench.
 """
-import argparse
 import json
-import os
 import threading
 import time
 
-from bench_idle_pods import create_workers, start_testbed
+from bench_idle_pods import create_workers, start_cluster
 from compose import PROJECT
 from figures import row
 from harness.fleet import http_get, wait_until
+from testbed import argument_parser
 
 WANTED, INCIDENT_MAX, MANIFEST_REPLICAS = 8, 4, 2
 SELF_HEAL_S = 5  # The default of Argo CD.
@@ -78,13 +77,10 @@ def fight(target, resets):
 
 
 def main():
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("output", type=os.path.abspath, help="a directory for the logs")
+    parser = argument_parser(__doc__)
     parser.add_argument("--resets", type=int, default=8, help="by the GitOps tool; at least 3")
     options = parser.parse_args()
-    cluster, fleet, agent = start_testbed(options.output)
+    cluster, fleet, agent = start_cluster(options)
     threading.Thread(target=report_load, args=(agent,), daemon=True).start()
     incident = Target(cluster, fleet, "incident", INCIDENT_MAX)
     gitops = Target(cluster, fleet, "gitops", WANTED)

@@ -16,7 +16,6 @@ finished trials. These files in the output directory are kept up to date:
     TRIAL/*.jsonl            `regent decisions`, and `regent explain` every 10 s
     logs/                    the daemons' logs
 """
-import asyncio
 import contextlib
 import json
 import pathlib
@@ -27,11 +26,10 @@ from harness import namespaces
 from harness.docker_engine import DockerEngine
 from harness.fleet import OK, Fleet, run_regent, wait_until, write
 from harness.kubelet import PODS_CPU_WEIGHT
-from schedule import WORKERS
-from surge import proxy, results, scalers, scenarios
-from surge.platforms import PLATFORMS, project_arguments
-from surge.runner import Runner, main, raise_priority
-from surge.trial import Trial
+from surge import results, scenarios
+from surge.platforms import PLATFORMS, agent_name, project_arguments
+from surge.timetable import Timetable, main
+from testbed import raise_priority
 
 # These settings of the private network namespace save CPU time. In particular, Docker reads all
 # tracked connections whenever a container ends.
@@ -43,66 +41,50 @@ NETWORK_SETTINGS = {
 }
 
 
-class Testbed(Runner):
-    """The platforms, Regent with default settings, and the trials."""
+def start_agent(testbed, fleet, name, plugin, platforms):
+    flags = ["--config", f"{testbed.output}/{name}.yaml", *AGENT_FLAGS]
+    for platform in platforms:
+        flags += platform.agent_flags()
+    agent = fleet.agent(name, REGION, *flags, hook=(), start=False)
+    proxies = [proxy for platform in platforms for proxy in platform.proxies.values()]
+    proxies = [proxy for proxy in proxies if agent_name(proxy.trial) == name]
+    for proxy in proxies:
+        proxy.agent_port = agent.http
+    proxies = [proxy for proxy in proxies if proxy.trial.twin.scaler == "regent"]
+    command = [plugin, *project_arguments(proxy.trial for proxy in proxies)]
+    config = {
+        "plugins": [{"name": "docker", "command": command, "namespaces": [PROJECT]}],
+        "sources": {"scrape": [each for proxy in proxies for each in proxy.scrapes()]},
+    }
+    write(testbed.output, f"{name}.yaml", json.dumps(config, indent=2))
+    agent.log = f"{testbed.logs}/{name}.log"
+    wait_until(agent.start().feed, 30, agent.log_text)
 
-    def __init__(self, options, twins):
-        super().__init__(options, results.Results())
-        for setting, value in NETWORK_SETTINGS.items():
-            with contextlib.suppress(FileNotFoundError):
-                pathlib.Path("/proc/sys/net", setting).write_bytes(value)
-        engine = DockerEngine(f"{self.output}/logs").start("--iptables=false", "--log-driver=none")
-        self.platforms = {
-            name: PLATFORMS[name](engine) for name in sorted({twin.platform for twin in twins})
-        }
-        # Starts of containers must not delay the clients, proxies, running replicas or Regent.
-        raise_priority()
-        next(namespaces.CGROUPS.glob("*/docker/cpu.shares")).write_text(str(1024 * PODS_CPU_WEIGHT))
-        self.trials = [Trial(self, twin, i) for i in range(options.rounds) for twin in twins]
-        self.fleet = Fleet(1, "--db-max-size", "1GiB")
-        self.fleet.controllers[1].log = f"{self.output}/logs/regentd.log"
-        self.fleet.start()
-        plugin = engine.plugin_program()
-        for name in {trial.agent for trial in self.trials}:
-            self.start_agent(name, plugin)
-        assert run_regent("init", project := f"{self.output}/{PROJECT}").code == OK
-        (self.proposed,) = read_targets(f"{project}/targets.yaml").values()
 
-    def start_agent(self, name, plugin):
-        flags = ["--config", f"{self.output}/{name}.yaml", *AGENT_FLAGS]
-        for platform in self.platforms.values():
-            flags += platform.agent_flags()
-        agent = self.fleet.agent(name, REGION, *flags, hook=(), start=False)
-        trials = [
-            each for each in self.trials if (each.agent, each.twin.scaler) == (name, "regent")
-        ]
-        command = [plugin, *project_arguments(trials)]
-        config = {
-            "plugins": [{"name": "docker", "command": command, "namespaces": [PROJECT]}],
-            "sources": {"scrape": [each for trial in trials for each in proxy.scrapes(trial)]},
-        }
-        write(self.output, f"{name}.yaml", json.dumps(config, indent=2))
-        agent.log = f"{self.output}/logs/{name}.log"
-        wait_until(agent.start().feed, 30, agent.log_text)
-
-    def target(self, trial):
-        """Returns the target of `regent init`, with the changes that the tutorial asks for."""
-        return self.proposed | {
-            "mode": "enforce",
-            "max": scenarios.REPLICAS_MAX,
-            "concurrency": WORKERS,
-            "slo": {"p99_latency": f"{scenarios.SLO_S}s"},
-            "actuator": {"agent": trial.agent, **trial.platform.actuator(trial.name)},
-        }
-
-    async def regent(self, *args):
-        result = await asyncio.to_thread(self.fleet.controllers[1].regent, *args)
-        assert result.code == OK, result
-        return result.out
-
-    async def read_decisions(self, trial):
-        await scalers.read_decisions(trial)
+async def set_up(testbed, twins):
+    """Starts the platforms, and Regent with default settings."""
+    for setting, value in NETWORK_SETTINGS.items():
+        with contextlib.suppress(FileNotFoundError):
+            pathlib.Path("/proc/sys/net", setting).write_bytes(value)
+    engine = DockerEngine(testbed.logs).start("--iptables=false", "--log-driver=none")
+    names = sorted({twin.platform for twin in twins})
+    platforms = {name: PLATFORMS[name](testbed, engine) for name in names}
+    # Starts of containers must not delay the clients, proxies, running replicas or Regent.
+    raise_priority()
+    next(namespaces.CGROUPS.glob("*/docker/cpu.shares")).write_text(str(1024 * PODS_CPU_WEIGHT))
+    rounds = [(twin, i) for i in range(testbed.options.rounds) for twin in twins]
+    timetable = Timetable(testbed, platforms, rounds, results.Results())
+    fleet = Fleet(1, "--db-max-size", "1GiB")
+    fleet.controllers[1].log = f"{testbed.logs}/regentd.log"
+    testbed.run_regent = fleet.start().controllers[1].regent
+    plugin = engine.plugin_program()
+    for name in set(map(agent_name, timetable.trials)):
+        start_agent(testbed, fleet, name, plugin, platforms.values())
+    assert run_regent("init", project := f"{testbed.output}/{PROJECT}").code == OK
+    for platform in platforms.values():
+        (platform.proposed_target,) = read_targets(f"{project}/targets.yaml").values()
+    return timetable
 
 
 if __name__ == "__main__":
-    main(__doc__, Testbed, scenarios.TWINS, scenarios.SEPARATE_PARTS)
+    main(__doc__, set_up, scenarios.TWINS, scenarios.SEPARATE_PARTS)

@@ -5,11 +5,11 @@ import math
 import random
 import time
 
+from harness.open_loop import arrivals
 from schedule import BASE_NEED, CALL_S, SETTLED, WARM_UP
-from workload import TIMEOUT_S
+from workload import TICK_S, TIMEOUT_S
 
 LINE_S = 15  # The interval of the progress log and of the charts.
-TICK_S = 0.05  # Calls are sent at multiples of this time, because each wakeup costs CPU time.
 SETTLED_S = 60  # A size has settled once it was small enough for this time.
 
 # A finished phase. `deployed` is the end of its deployment, or else its beginning.
@@ -53,14 +53,13 @@ class Case:
 
     async def send_load(self, seed):
         """Sends every call to each workload, until the last phase ends."""
-        rng, at = random.Random(f"{seed} {self.name}"), time.monotonic()
-        while not self.is_finished:
-            await asyncio.sleep(TICK_S - time.monotonic() % TICK_S)
-            while at < time.monotonic():
-                work_ms = round(1000 * CALL_S * rng.uniform(0.9, 1.1))
-                for workload in self.workloads:
-                    workload.call(work_ms)
-                at += rng.expovariate(self.demand().rate)
+        rng = random.Random(f"{seed} {self.name}")
+        async for _ in arrivals(rng, lambda _: self.demand().rate, time.time(), tick_s=TICK_S):
+            if self.is_finished:
+                break
+            work_ms = round(1000 * CALL_S * rng.uniform(0.9, 1.1))
+            for workload in self.workloads:
+                workload.call(work_ms)
         await asyncio.sleep(TIMEOUT_S)  # The last calls end.
 
     def has_settled(self):

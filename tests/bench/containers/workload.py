@@ -8,6 +8,7 @@ import socket
 import time
 
 TIMEOUT_S = 5
+TICK_S = 0.05  # Calls are sent at multiples of this time, because each wakeup costs CPU time.
 
 # Times are seconds since the epoch. A call has the time of its start.
 Call = collections.namedtuple("Call", "time ok latency_s")
@@ -71,7 +72,8 @@ class Connection:
         self.on_response(response)
         self.timer.cancel()
         self.on_response = None
-        if response.startswith(b"HTTP/1.1 200") and b"content-length: 0" in response.lower():
+        is_clean = response.startswith(b"HTTP/1.1 200") and b"content-length: 0" in response.lower()
+        if is_clean and self.workload.reuses_connections:
             self.workload.idle.append(self)
         else:
             self.close()
@@ -88,7 +90,7 @@ class Workload:
     def __init__(self, name):
         self.name, self.calls, self.sizes = name, [], []
         self.startups_s = []  # The time from the creation of each new replica until it was ready.
-        self.idle = []  # connections
+        self.idle, self.reuses_connections = [], True
 
     def send(self, work_ms, on_response):
         """Sends one request. `on_response` gets the response, which is empty if there is none."""

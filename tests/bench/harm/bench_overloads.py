@@ -32,6 +32,7 @@ import bench_real_servers as real
 import yaml
 from harness import namespaces, peers
 from harness.fleet import OK, Fleet, Process, free_port, http_get, run_regent, wait_until, write
+from harness.open_loop import exchange, sleep_until
 
 WORKERS, STARTUP_S, PATIENCE_S = 4, 10, 5
 EVENT_S = 100 - real.LEAD_S  # By then, the scalers know the usual load.
@@ -300,7 +301,7 @@ class Overloaded(real.Pool):
 
     async def watch_policy(self):
         for tick in range(-real.LEAD_S * PLATFORM_HZ, self.length_s * PLATFORM_HZ):
-            await real.sleep_until(self.start + tick / PLATFORM_HZ)
+            await sleep_until(self.start + tick / PLATFORM_HZ)
             await self.resize(await self.decide(tick))
 
     def follow(self, at_s):
@@ -330,9 +331,7 @@ class Overloaded(real.Pool):
                 await asyncio.sleep(within_s / n)
 
     async def open_stream(self):
-        await real.exchange(
-            self.address(), STREAM_REQUEST.format(self.rng.randint(45, 70)).encode()
-        )
+        await exchange(self.address(), STREAM_REQUEST.format(self.rng.randint(45, 70)).encode())
 
     async def call(self, work_s):
         begin_s = self.since_event_s()
@@ -428,7 +427,7 @@ class UnderKPA(Overloaded):
         if tick % PLATFORM_HZ != 0:
             return len(self.ordered_at)
         request = f"GET {self.balancer.path} {real.HEADERS}".encode()
-        response = await real.exchange(("127.0.0.1", self.balancer.metrics_port), request, 1)
+        response = await exchange(("127.0.0.1", self.balancer.metrics_port), request, 1)
         values = re.findall(self.balancer.in_flight, unchunk(response), re.M)
         in_flight = sum(map(float, values)) if values else -1
         print(in_flight, len(self.members), file=self.kpa.stdin, flush=True)

@@ -11,7 +11,6 @@ same time; all together would overload two cores. The script stands in for metri
 """
 import argparse
 import asyncio
-import contextlib
 import functools
 import itertools
 import json
@@ -40,6 +39,7 @@ from harness import fake_node, namespaces, peers
 from harness.docker_engine import DockerEngine
 from harness.fleet import OK, Fleet, Process, free_port, program, run_regent, wait_until, write
 from harness.kubelet import NODE_ADDRESS, KubeletCluster
+from harness.open_loop import arrivals, exchange, sleep_until
 
 CPU_WEIGHT = 3  # Like `nice -n -5`, so that a busy machine does not delay the calls.
 SEEDS = range(1, 6)
@@ -121,20 +121,6 @@ def probe(scenario, figure):
 # -- Real services -------------------------------------------------------------
 
 
-async def exchange(address, request, leaves_after_s=None):
-    """Sends a request, and returns the response, which is empty if the connection fails."""
-    with contextlib.suppress(OSError, TimeoutError):
-        reader, writer = await asyncio.open_connection(*address)
-        with contextlib.closing(writer):
-            writer.write(request)
-            return await asyncio.wait_for(reader.read(), leaves_after_s)
-    return b""
-
-
-async def sleep_until(epoch_time):
-    await asyncio.sleep(epoch_time - time.time())
-
-
 class Service:
     """A scenario's load and target. A subclass has the replicas, and these methods:
 
@@ -149,6 +135,9 @@ class Service:
         self.patience_s = 3 * seconds(scenario, "timeout")
         self.length_s, self.size = int(seconds(scenario, "duration")), scenario["instances"]
         self.successes, self.latencies_s, self.sizes, self.inputs = [], [], [], {}
+
+    def now(self):
+        return time.time() - self.start
 
     def put_target(self, **changes):
         spec = self.scenario["target"] | {"actuator": {"agent": self.agent}} | changes
@@ -205,9 +194,8 @@ class Service:
 
     async def send_for_a_second(self, tasks, at_s, index, rate, send):
         """Services with the same seed get their calls at the same times."""
-        offset_s, rng = 0, random.Random(f"{self.seed} {at_s} {index}")
-        while rate > 0 and (offset_s := offset_s + rng.expovariate(rate)) < 1:
-            await sleep_until(self.start + at_s + offset_s)
+        rng = random.Random(f"{self.seed} {at_s} {index}")
+        async for _ in arrivals(rng, lambda _: rate, at_s, at_s + 1, self.now):
             tasks.create_task(send())
 
     def check_delay(self, late_s):

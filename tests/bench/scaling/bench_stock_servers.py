@@ -37,6 +37,8 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 import yaml
 from harness import peers
 from harness.fleet import OK, Fleet, free_port, run_regent, save_requests, wait_until, write
+from harness.hpa_formula import STABILIZATION_S
+from harness.open_loop import arrivals
 
 GUNICORN = (
     "-m",
@@ -55,7 +57,7 @@ RECOVERY_S = 300
 # The costs are multiples of the HPA's, for one case and for the median of all.
 COST_FLOOR, COST_GOAL = 3, 2
 MEDIAN_COST_FLOOR, MEDIAN_COST_GOAL = 1.6, 1
-HPA_TARGET, HPA_STABILIZATION_S = 0.7, 300
+HPA_TARGET = 0.7
 
 # `rate` is the base load in calls/s. It keeps about one replica busy. `query` asks for a duration.
 Server = collections.namedtuple(
@@ -246,15 +248,12 @@ class Case:
         return self.server.rate * self.scenario.after, self.server.call_s * self.scenario.slower
 
     async def send_load(self, seed, end):
-        rng, at = random.Random(f"{seed} {self.name}"), self.host.now()
+        rng, now = random.Random(f"{seed} {self.name}"), self.host.now
         async with asyncio.TaskGroup() as calls:
-            while at < end:
-                await self.host.sleep_until(at)
-                rate, call_s = self.load(at)
-                work_s = call_s * rng.uniform(0.8, 1.2)
+            async for at in arrivals(rng, lambda at: self.load(at)[0], now(), end, now):
+                work_s = self.load(at)[1] * rng.uniform(0.8, 1.2)
                 for pool in self.pools:
                     calls.create_task(pool.call(work_s))
-                at += rng.expovariate(rate)
 
     def actuate(self):
         """Reads the file that the agent writes, and writes the one that it reads."""
@@ -301,12 +300,12 @@ class Case:
 
     def hpa_size(self, begin, at):
         """Returns the size of an HPA that took over at `begin`, with the `min` of `regent init`."""
-        least = self.scenario.replicas if at < begin + HPA_STABILIZATION_S else 2
+        least = self.scenario.replicas if at < begin + STABILIZATION_S else 2
         return max(
             least,
             *(
                 math.ceil(math.prod(self.load(t)) / self.server.workers / HPA_TARGET)
-                for t in (at, at - HPA_STABILIZATION_S)
+                for t in (at, at - STABILIZATION_S)
             ),
         )
 

@@ -24,6 +24,7 @@ import threading
 import time
 import urllib.parse
 
+from harness import hpa_formula
 from harness.fleet import Fleet, free_port, http_get, wait_until
 from harness.queue_helpers import Broker, job_names, kill_replicas, read_events
 
@@ -38,7 +39,8 @@ STARTING = threading.Lock()  # The allocation of ports is not thread-safe.
 def keda(poll_phase, hpa_phase, maximum, slots):
     """Returns the worker-seconds and the waiting time of each job. A worker holds `slots` jobs,
     of which it runs one. A job is its time of arrival."""
-    queue, workers, draining, proposals = collections.deque(), [], [], []
+    queue, workers, draining = collections.deque(), [], []
+    behavior = hpa_formula.Behavior(1, maximum)
     waits, seconds, active_at = [], 0, -math.inf
     for now in range(END_S * 2):
         queue += [now] * dict(BURSTS).get(now, 0)
@@ -46,15 +48,8 @@ def keda(poll_phase, hpa_phase, maximum, slots):
         if now % 30 == poll_phase:
             active_at = now if queue else active_at
             size = 0 if now - active_at > 300 else max(size, 1)
-        if now % 15 == hpa_phase and size:
-            needed = len(queue) / 5
-            proposal = size if abs(needed / size - 1) <= 0.1 else math.ceil(needed)
-            proposals = [p for p in proposals if now - p[0] < 300] + [(now, proposal)]
-            size = (
-                min(proposal, max(2 * size, size + 4), maximum)
-                if proposal > size
-                else max(min(size, max(n for _, n in proposals)), 1)
-            )
+        if now % hpa_formula.PERIOD_S == hpa_phase and size:
+            size = behavior.decide(now, size, hpa_formula.propose(size, len(queue) / 5))
         workers += [{"reserved": [], "until": 0} for _ in range(size - len(workers))]
         workers.sort(key=lambda worker: -worker["until"])
         for worker in workers[size:]:

@@ -12,6 +12,7 @@ import sys
 import time
 
 import aiohttp
+from open_loop import arrivals
 
 STOREFRONT_URL = "http://127.0.0.1:7001"
 TIMEOUT = aiohttp.ClientTimeout(total=5)
@@ -56,14 +57,14 @@ async def visit(session, log):
 
 
 async def main(rate_file):
+    def rate_at(_):
+        return float(rate_file.read_text())
+
     connector = aiohttp.TCPConnector(limit=0)
     with open("/var/log/calls.jsonl", "a", encoding="utf-8") as log:
         async with aiohttp.ClientSession(STOREFRONT_URL, connector=connector) as session:
             async with asyncio.TaskGroup() as visits:
-                due = time.monotonic()
-                while True:
-                    due += random.expovariate(float(rate_file.read_text()))
-                    await asyncio.sleep(due - time.monotonic())
+                async for _ in arrivals(random, rate_at, time.monotonic(), clock=time.monotonic):
                     visits.create_task(visit(session, log))
 
 

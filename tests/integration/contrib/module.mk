@@ -8,6 +8,7 @@ contrib_tests = \
 	tests/integration/contrib/test_install.py \
 	tests/integration/contrib/test_linters.py \
 	tests/integration/contrib/test_new_code.py \
+	tests/integration/contrib/test_open_loop.py \
 	tests/integration/contrib/test_other_systems.py \
 	tests/integration/contrib/test_release.py \
 	tests/integration/contrib/test_release_script.py \

@@ -13,6 +13,7 @@ import time
 
 from harness import peers
 from harness.fleet import Process, free_port, wait_until, write
+from harness.open_loop import arrivals
 from hpa_states import create_pod
 
 WORKERS, CALL_S, CLIENT_TIMEOUT_S, START_UP_S = 4, 1, 5, 2
@@ -211,14 +212,10 @@ class Service:
         self.n_failed += kind == "costly" and status != 200
 
     async def send_calls(self, kind):
-        chance, due, running = random.Random(f"{self.name} {kind}"), time.monotonic(), set()
-        while True:
-            rate = self.rates.get(kind, 0)
-            due += chance.expovariate(rate) if rate else 0.2
-            await asyncio.sleep(due - time.monotonic())
-            if rate:
-                running.add(task := asyncio.create_task(self.call_once(kind, chance)))
-                task.add_done_callback(running.discard)
+        chance, running, clock = random.Random(f"{self.name} {kind}"), set(), time.monotonic
+        async for _ in arrivals(chance, lambda _: self.rates.get(kind, 0), clock(), clock=clock):
+            running.add(task := asyncio.create_task(self.call_once(kind, chance)))
+            task.add_done_callback(running.discard)
 
     def follow_size(self):
         """Notes the requested size, and makes its replicas ready after their start-up."""

@@ -1,6 +1,8 @@
 """Models a Kafka consumer group, and the sizes that KEDA would give it."""
-import math
+import itertools
 import random
+
+from harness import hpa_formula
 
 PARTITIONS = 10
 SCRAPE_S = 15
@@ -48,17 +50,13 @@ class ConsumerGroup:
 def keda_formula(size):
     """Returns a function from the next lag, at intervals of SCRAPE_S, to the size. It is the HPA
     with its defaults and a lagThreshold of 10, for a trigger that stays active."""
-    proposals = [size]
+    behavior, times = hpa_formula.Behavior(), itertools.count(0, SCRAPE_S)
+    behavior.decide(next(times), size, size)
 
     def decide(lag):
         nonlocal size
-        needed = min(lag / 10, PARTITIONS)
-        proposal = size if abs(needed / size - 1) <= 0.1 else max(math.ceil(needed), 1)
-        proposals.append(proposal)
-        if proposal > size:
-            size = min(proposal, max(2 * size, size + 4))
-        else:
-            size = min(size, max(proposals[-300 // SCRAPE_S :]))
+        proposal = hpa_formula.propose(size, min(lag / 10, PARTITIONS))
+        size = behavior.decide(next(times), size, proposal)
         return size
 
     return decide

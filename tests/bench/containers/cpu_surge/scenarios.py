@@ -30,6 +30,15 @@ class Twin(scenarios.Twin):
     def is_active(self, second):
         return 0 <= second < self.event_s and second % self.period_s < self.lasts_s
 
+    @property
+    def warm_up_s(self):
+        """The HPA gets the same history as Regent."""
+        return scenarios.WARM_UP_S["oracle" if self.scaler == "oracle" else "regent"]
+
+    def draw_work(self, rng, second):
+        cost = self.cost if self.is_active(second) else 1
+        return round(CALL_CPU_MS * rng.uniform(0.5, 1.5) * cost, 3)
+
 
 def pair(part, **fields):
     return [Twin(part, scaler, scaler, **fields) for scaler in ("regent", "hpa")]

@@ -41,9 +41,10 @@ async def stall(trial):
 
 async def stall_with_proxy(trial):
     """The proxy freezes too, so its reports are late."""
-    trial.proxy.send(signal.SIGSTOP)
+    proxy = trial.platform.proxies[trial.name].process
+    proxy.send(signal.SIGSTOP)
     await stall(trial)
-    trial.proxy.send(signal.SIGCONT)
+    proxy.send(signal.SIGCONT)
 
 
 async def removals(trial):
@@ -60,4 +61,14 @@ async def removals(trial):
         )
 
 
-FAULTS = {each.__name__: each for each in (outage, saturation, stall, stall_with_proxy, removals)}
+async def replaced_proxy(trial):
+    """One of the ingress's pods is deleted at the moment of the step."""
+    await asyncio.gather(
+        asyncio.to_thread(trial.platform.replace_proxy), asyncio.sleep(trial.twin.event_s)
+    )
+
+
+FAULTS = {
+    each.__name__: each
+    for each in (outage, saturation, stall, stall_with_proxy, removals, replaced_proxy)
+}

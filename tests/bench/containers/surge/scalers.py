@@ -2,56 +2,36 @@
 import asyncio
 import contextlib
 import json
-import math
 import socket
 import time
 
 from compose import PROJECT
-from harness.fleet import write
+from harness import hpa_formula
+from harness.hpa_formula import PERIOD_S
+from harness.open_loop import sleep_until
 from schedule import UTILIZATION, WORKERS
-from surge.platforms import STATS_PORT
-from surge.scenarios import REPLICAS_MAX, REPLICAS_MIN, need
+from surge.scenarios import REPLICAS_MAX, REPLICAS_MIN, STATS_PORT, need
 
 EXPLAIN_S = 10
-# The HPA's defaults. Its metric is scraped once in each period, and is the mean over that period.
-PERIOD_S, TOLERANCE, STABILIZATION_S = 15, 0.1, 300
 BUSY_GOAL = UTILIZATION * WORKERS
+# The HPA's metric is scraped once in each period, and is the mean over that period.
 METRIC_AGE_S = PERIOD_S / 2  # The mean time from a scrape to the HPA's next decision.
 
 
-async def sleep_until(at):
-    await asyncio.sleep(at - time.time())
-
-
 async def regent(trial):
-    """Applies the target, and saves its explanations. read_decisions() then gives the orders."""
-    manifest = {"targets": {trial.key: trial.testbed.target(trial)}}
-    subjects = [("target", trial.key)]
-    if trial.twin.has_circuit:
-        manifest["circuits"] = {trial.circuit_key: {"service": trial.circuit}}
-        subjects.append(("circuit", trial.circuit_key))
-    file = write(trial.folder, "manifest.json", json.dumps(manifest, indent=2))
-    await trial.testbed.regent("apply", "-f", file)
-    await save_explanations(trial, subjects)
-
-
-async def save_explanations(trial, subjects):
+    """Applies the target, and saves its explanations. The platform reads the orders later."""
+    subjects = await trial.platform.apply_target(trial)
     await sleep_until(trial.begin - EXPLAIN_S / 2)
     while True:
         for kind, key in subjects:
-            text = await trial.testbed.regent("explain", kind, key, "--json")
-            line = {"second": round(time.time() - trial.begin, 1), **json.loads(text)}
-            with open(f"{trial.folder}/explain-{kind}.jsonl", "a", encoding="utf-8") as log:
-                print(json.dumps(line), file=log)
+            text = await trial.platform.testbed.regent("explain", kind, key, "--json")
+            append_view(trial, f"explain-{kind}.jsonl", json.loads(text))
         await asyncio.sleep(EXPLAIN_S)
 
 
-async def read_decisions(trial):
-    text = await trial.testbed.regent("decisions", "--target", trial.key, "--limit=10000", "--json")
-    write(trial.folder, "decisions.jsonl", text)
-    del trial.orders[1:]
-    for each in map(json.loads, text.splitlines()):
-        trial.note_order(each["desired"], each["reason"], each["time"] / 1e9)
+def append_view(trial, file, view):
+    with open(f"{trial.folder}/{file}", "a", encoding="utf-8") as log:
+        print(json.dumps({"second": round(trial.now(), 1), **view}), file=log)
 
 
 async def fixed(_):
@@ -77,37 +57,22 @@ def read_busy_times(trial):
 
 async def busy_workers(trial):
     """Yields the mean busy workers of each replica in each period, from uWSGI's own statistics."""
-    old = {}
+    old, phase = {}, (trial.index + 0.5) / trial.platform.testbed.options.rounds
     while True:
-        await asyncio.sleep((trial.begin + trial.phase * PERIOD_S - time.time()) % PERIOD_S)
+        await asyncio.sleep((trial.begin + phase * PERIOD_S - time.time()) % PERIOD_S)
         new = await asyncio.to_thread(read_busy_times, trial)
         yield {k: (new[k][1] - old[k][1]) / (new[k][0] - old[k][0]) for k in new if k in old}
         old = new
 
 
-def recommend(size, values):
-    """Follows calcPlainMetricReplicas() of the HPA, with its rule for pods without a value."""
-    if not values:
-        return size
-    is_up = sum(values) > len(values) * BUSY_GOAL
-    values = values + [0 if is_up else BUSY_GOAL] * (size - len(values))
-    ratio = sum(values) / len(values) / BUSY_GOAL
-    if abs(ratio - 1) <= TOLERANCE or is_up != (ratio > 1):
-        return size
-    return math.ceil(ratio * len(values))
-
-
 async def formula(trial):
     """Applies the HPA's formula and its default behavior."""
-    history = []
+    behavior = hpa_formula.Behavior(REPLICAS_MIN, REPLICAS_MAX)
     async for busy in busy_workers(trial):
         await asyncio.sleep(METRIC_AGE_S)
-        now, size = time.time(), trial.orders[-1].replicas
-        wanted = recommend(size, list(busy.values()))
-        history.append((now, wanted))
-        kept = min(size, max(count for at, count in history if at > now - STABILIZATION_S))
-        wanted = min(max(wanted, kept, REPLICAS_MIN), max(2 * size, size + 4), REPLICAS_MAX)
-        if wanted != size:
+        size = trial.orders[-1].replicas
+        proposal = hpa_formula.propose_from_pods(size, list(busy.values()), BUSY_GOAL)
+        if (wanted := behavior.decide(time.time(), size, proposal)) != size:
             await trial.scale(wanted, f"{sum(busy.values()):.1f} workers are busy")
 
 

@@ -3,9 +3,12 @@ import dataclasses
 import math
 
 from schedule import UTILIZATION, WORKERS
+from workload import TICK_S
 
 RATE, CALL_S = 22, 0.35  # This load needs 3 replicas, and three times as much needs 9.
 SLO_S = 1
+STATS_PORT = 1717  # of uWSGI
+LATE_MAX_S = 3  # Later calls would be a surge of their own, so the trial ends.
 REPLICAS_MIN, REPLICAS_MAX = 2, 40
 # The time at the base load before the event, by scaler. Only Regent learns from it.
 WARM_UP_S = {"regent": 120, "formula": 45, "hpa": 45, "oracle": 10, "fixed": 10}
@@ -36,10 +39,28 @@ class Twin:
     database_share: float = 0  # The share of the event's load that a saturated database serves.
     # The time until the next twin's event. It is no multiple of Regent's tick, or of a second.
     slot_s: float = 24.3
+    tick_s = TICK_S
 
     @property
     def duration_s(self):
         return self.event_s + self.after_s
+
+    @property
+    def warm_up_s(self):
+        return WARM_UP_S[self.scaler]
+
+    @property
+    def late_max_s(self):
+        return LATE_MAX_S + (self.event_s if "stall" in self.fault else 0)
+
+    def is_active(self, second):
+        return 0 <= second < self.event_s
+
+    def rate_at(self, second):
+        return RATE * (self.load if self.is_active(second) else 1)
+
+    def draw_work(self, rng, _second):
+        return round(1000 * CALL_S * rng.uniform(0.5, 1.5))
 
 
 def step(startup_s, name, scaler="regent", **fields):

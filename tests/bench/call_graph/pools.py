@@ -1,9 +1,8 @@
-"""One event under one controller, on a shop of its own. It must run in namespaces of its own."""
+"""The platform of one trial: a shop under one controller, in namespaces of its own."""
 import asyncio
 import bisect
 import csv
 import json
-import math
 import os
 import pathlib
 import random
@@ -14,36 +13,35 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "containers"))
 
-from harness import namespaces, peers
+from harness import hpa_formula, namespaces, peers
 from harness.fleet import OK, Fleet, Process, run_regent, wait_until, write
-from shop import CALM, ENTRY, EVENTS, SERVICES, UTILIZATION, draw_plan, need
-from workload import TIMEOUT_S, Workload
+from harness.hpa_formula import PERIOD_S
+from shop import CALM, ENTRY, EVENT_S, EVENTS, RECOVERY_S, SERVICES, UTILIZATION, Load, need
+from trial import Trial
 
-STARTUP_S, EVENT_S, RECOVERY_S = 7, 120, 20
+STARTUP_S = 7
 OBSERVE_S = 5  # The agent's default, which the harness changes.
 REPLICAS_MAX = 60
 SAMPLE_S = 0.25  # of the proxies' counts
 REPORTS_AT_S = 6, 20, 60  # Regent's reports are saved at these seconds of the event.
-PERIOD_S, TOLERANCE = 15, 0.1  # The HPA's defaults. A trial ends within its 300 s of stabilization.
 
 
 def key(name):
     return f"local/shop/pool/{name}"
 
 
-class Trial(Workload):
+class Pools:
     """Its times are seconds since the start of the event."""
 
     def __init__(self, folder, event, controller, rate, seed):
-        super().__init__(ENTRY)
         self.folder, self.controller, self.rate, self.seed = folder, controller, rate, seed
-        self.event, self.begin, self.late_s = EVENTS[event], math.inf, 0
+        self.event, self.begin = EVENTS[event], None
         self.fleet, self.agent_start = Fleet(1).start(), None
         self.first = {name: need(name, rate, CALM) for name in SERVICES}
         self.orders = {name: [] for name in SERVICES}  # (time, replicas, reason)
         self.samples = {name: [] for name in SERVICES}  # (time, ready, busy workers, queued calls)
 
-    def address(self):
+    def address(self, _trial):
         return "127.0.0.1", SERVICES[ENTRY].port
 
     def now(self):
@@ -165,16 +163,16 @@ class Trial(Workload):
         """A sample is the mean over one period, and the next sync reads it up to a period later."""
         rng, samples = random.Random(f"{self.seed} {name}"), self.samples[name]
         phase_s, age_s = rng.uniform(0, PERIOD_S), rng.uniform(0, PERIOD_S)
+        behavior = hpa_formula.Behavior(self.first[name], REPLICAS_MAX)
         for at in range(-2 * PERIOD_S, EVENT_S + RECOVERY_S, PERIOD_S):
             end = at + phase_s
             await self.sleep_until(end + age_s)
             period = samples[bisect.bisect(samples, (end - PERIOD_S,)) :]
             counts = [busy for at, _, busy, _ in period if at < end]
             busy, size = sum(counts) / len(counts), self.size(name)
-            wanted = busy / UTILIZATION / SERVICES[name].workers
-            if wanted > (1 + TOLERANCE) * size:
-                replicas = min(math.ceil(wanted), max(2 * size, size + 4), REPLICAS_MAX)
-                await self.order(name, replicas, f"{busy:.1f} workers are busy")
+            proposal = hpa_formula.propose(size, busy / UTILIZATION / SERVICES[name].workers)
+            replicas = behavior.decide(at, size, proposal)
+            await self.order(name, replicas, f"{busy:.1f} workers are busy")
 
     def save_reports(self, at):
         commands = [("status",), ("doctor",), *(("explain", "target", key(n)) for n in SERVICES)]
@@ -207,21 +205,6 @@ class Trial(Workload):
 
     # -- The run
 
-    def visits(self):
-        """Yields the time and the plan of each call. They depend only on the seed and the event."""
-        for second in range(math.ceil(self.now()), EVENT_S + RECOVERY_S):
-            rng, at = random.Random(f"{self.seed} {second}"), second
-            state = self.event if 0 <= second < EVENT_S else CALM
-            while (at := at + rng.expovariate(self.rate * state.load)) < second + 1:
-                yield at, json.dumps(draw_plan(rng, ENTRY, state), separators=",:")
-
-    async def send_load(self):
-        for at, plan in self.visits():
-            await self.sleep_until(at)
-            self.late_s = max(self.late_s, self.now() - at)
-            self.call(plan)
-        await asyncio.sleep(TIMEOUT_S)
-
     async def sample_proxies(self):
         while True:
             counts = await asyncio.to_thread(lambda: list(map(self.read_proxy, SERVICES)))
@@ -229,17 +212,15 @@ class Trial(Workload):
                 samples.append((self.now(), *each))
             await asyncio.sleep(SAMPLE_S)
 
-    async def play(self):
-        async with asyncio.TaskGroup() as group:
-            work = [self.sample_proxies()]
-            if self.is_regent():
-                work.append(self.watch_regent())
-            else:
-                work += map(getattr(self, self.controller), SERVICES)
-            tasks = list(map(group.create_task, work))
-            await self.send_load()
-            for task in tasks:
-                task.cancel()
+    async def autoscale(self, _trial):
+        if self.is_regent():
+            work = [self.watch_regent()]
+        else:
+            work = map(getattr(self, self.controller), SERVICES)
+        await asyncio.gather(self.sample_proxies(), *work)
+
+    async def play_event(self, _trial):
+        await self.sleep_until(EVENT_S)
 
     def run(self, warm_up_s):
         """Plays the trial, and returns its record."""
@@ -249,7 +230,10 @@ class Trial(Workload):
         self.begin = time.time() + warm_up_s
         self.begin += (self.agent_start + self.seed * OBSERVE_S / 3 - self.begin) % OBSERVE_S
         os.nice(-15)  # The load must be on time. The servers have started, and do not inherit this.
-        asyncio.run(self.play())
+        load, lead_s = Load(self.event, self.rate), self.begin - time.time()
+        trial = Trial(ENTRY, self.folder, self, load, self.seed, lead_s)
+        trial.begin = self.begin
+        asyncio.run(trial.play())
         if self.is_regent():
             self.read_decisions()
         for process in self.fleet.processes():
@@ -260,8 +244,8 @@ class Trial(Workload):
             "needs": {name: need(name, self.rate, self.event) for name in SERVICES},
             "orders": self.orders,
             "samples": self.samples,
-            "calls": [(at - self.begin, ok, latency_s) for at, ok, latency_s in self.calls],
-            "late_s": self.late_s,
+            "calls": [(at - self.begin, ok, latency_s) for at, ok, latency_s in trial.calls],
+            "late_s": trial.late_s,
             "replays": self.replays_exactly() if self.is_regent() else None,
             "cpu_s": namespaces.cpu_time_s(),
         }
