@@ -1,5 +1,7 @@
 # The group `aws`: the cost of observing 100 idle Auto Scaling groups, in an emulator.
 #
+# Run it after a change of the AWS plugin.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_aws() {

@@ -26,6 +26,7 @@ group_past() {
 # leaders were killed (tests/bench/cluster/soak_test.py). The processes' clocks run SPEED times as
 # fast (default: 72), so it takes 20 minutes. Their data is on tmpfs, because a disk
 # would appear slower by the same factor.
+# Run it after a change of the decision history or of replay.
 group_day() {
 	local speed=${SPEED:-72}
 	prepare regent regentd regent-agent tests/bench/cluster/clock_speedup.la
@@ -42,6 +43,7 @@ group_day() {
 
 # `disk` measures a controller's writes and the growth of its files for MINUTES (default:
 # 50; tests/bench/cluster/bench_disk.py), and then those of OTHER_REGENTD if that is set.
+# Run it after a change of what a controller writes to disk.
 group_disk() {
 	local other name value
 	prepare regent regentd regent-agent tests/bench/cluster/clock_speedup.la

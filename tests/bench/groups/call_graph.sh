@@ -1,5 +1,9 @@
 # Benchmark group `call-graph`: a sudden load and a slow leaf, on five real services that call one
-# another. CALL_GRAPH_FLAGS selects parts, as in CALL_GRAPH_FLAGS='--events step'.
+# another. CALL_GRAPH_FLAGS selects parts, as in
+# CALL_GRAPH_FLAGS='--events step --controllers regent'.
+#
+# Run it after a change of what passes along `depends_on`. It needs an idle machine, and keeps each
+# trial's decisions and reports.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 

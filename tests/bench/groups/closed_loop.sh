@@ -3,6 +3,8 @@
 # or the worst of LOOP_SEEDS seeds (default: 20). The peers, and a run without any
 # breaker, use the same service model.
 #
+# Run it after a change of the guards, the breaker or the library's policies.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 LOOP_SEEDS=${LOOP_SEEDS:-20}

@@ -1,9 +1,22 @@
 # Benchmark group `containers`: autoscaling on a real Docker Engine and a real kubelet.
 #
+# It autoscales FastAPI, PHP-FPM, gunicorn and Tomcat, and a CPU-bound pod beside the real HPA. Five
+# more services have lost, partial or late scrapes. It needs cgroup v1, and writes a table and a
+# chart per service. CONTAINER_FLAGS selects parts, as in CONTAINER_FLAGS='--services php --phases
+# steady step'.
+#
+# Each of its scripts in tests/bench/containers also runs alone:
+#
+#   builddir=build/bench tests/lib/py tests/bench/containers/bench_containers.py DIR
+#
+#   SCRIPT                    RUN IT AFTER A CHANGE OF
+#   bench_containers.py       The rules that size a service, or the Docker plugin
+#   bench_shared_control.py   Drift correction, or the meaning of `max`
+#   bench_idle_pods.py        The choice of the pods that a scale-in removes
+#   bench_drain.py            How the Docker plugin removes containers; it takes no DIR
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
-# CONTAINER_FLAGS is passed on, as in CONTAINER_FLAGS='--services php --phases steady step'.
-# tests/bench/containers/bench_drain.py then counts the calls that 100 removals lose.
 group_containers() {
 	local output=$build/containers fields
 	prepare regent regentd regent-agent

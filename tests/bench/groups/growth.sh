@@ -1,9 +1,13 @@
 # Benchmark group `growth`: the cost of many agents and objects
 # (tests/bench/cluster/bench_growth.py).
 #
-# GROWTH holds options of that script, such as `--only quiet --seconds 60` or `--write-guide`.
+# GROWTH holds options of that script, such as `--only quiet --seconds 60`.
 # OTHER_BUILD is the absolute path of another build, which is then measured in the same run. It
 # needs regent, regentd, regent-agent and tests/bench/cluster/agent_load_generator.
+#
+# Run it after a change of the cost of an agent, a target or a circuit. `--only rules` measures the
+# evaluation of 50 rule files over 1,000 targets, and `--only layers` compares the bundles of 200
+# teams with one bundle. `--write-guide` rewrites the table in measurements.md.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 

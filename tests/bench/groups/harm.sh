@@ -1,25 +1,19 @@
-# Benchmark group `harm`: searches random services for one that the default autoscaling harms
-# (tests/bench/harm). SERVICES is their number (default: 2000). Seeds below 59 served for tuning.
-# It then does the same for the edges of call graphs, with GRAPHS (default: 600), and for the
-# default circuit, with DEPENDENCIES (default: 2000).
-#
-# Benchmark group `rivals`, a part of `harm`: runs an oracle, Knative's KPA and the HPA beside
-# Regent. RIVALS_FLAGS has options of rivals.py, such as `--save FILE` or `--against FILE`.
-#
-# Benchmark group `worker-model`: compares the model of those services with real servers.
-#
-# Benchmark group `cpu-model`: plays surges of CPU, and their false alarms, in that model.
-#
-# Benchmark group `floods`: sends an anonymous client's requests to such servers.
-#
-# Benchmark group `overloads`: overloads such servers behind real proxies, under Regent and the KPA.
-# OVERLOAD_FLAGS selects cases, such as `envoy step`. PROGRAMS is the folder of another build.
-#
-# Benchmark group `hidden-queue`: overstates the limit of services whose metrics omit their queue,
-# first in that model, and then on real servers.
+# The groups of tests/bench/harm look for services on which Regent does harm. Tune on some seeds,
+# and publish the figures of another.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
+# Searches random services for one that the default autoscaling harms, and writes each as a file for
+# `regent policy simulate`. It then does the same for the edges of call graphs, and for the default
+# circuit. SERVICES, GRAPHS and DEPENDENCIES are their numbers (default: 2000, 600 and 2000). Seeds
+# below 59 served for tuning, and 1 to 3 for the forecaster.
+#
+# Run it after a change of the forecaster or of the call graph. tests/bench/harm/graphs.py runs only
+# the graphs, and its `--only INDEX` prints the decisions of one.
+#
+# After a change of a rule of capacity, the call graph, the trial, the guards or the concurrency
+# limiter, `--without RULE` compares each service with and without it. A new rule needs its row in
+# src/decision/ablation.md.
 group_harm() {
 	if [ -n "$without" ]; then
 		harm_without
@@ -49,6 +43,11 @@ harm_without() {
 	done <harm.out
 }
 
+# Simulates random services under Regent, an oracle, Knative's KPA and the HPA. Run it after a
+# change of the size of a step, or of how a proxy's calls in flight are read. RIVALS_FLAGS has
+# options of rivals.py: `--save FILE` before a change, and `--against FILE` after it, compare each
+# service with itself. Use a new seed, and read the worst ten services.
+#
 # The floors apply at the full scale. They allow for another seed, where an outage adds 0.07 points.
 group_rivals() {
 	local name value unit bounds flags=${RIVALS_FLAGS:-}
@@ -71,6 +70,9 @@ group_rivals() {
 	done <harm.out
 }
 
+# Plays the worker model's scenarios on real servers. Run it after a change of that model. A new
+# dimension needs a case in tests/bench/harm/real_servers/cases.yaml.
+#
 # Each figure gives two rows. They have no floor, because the real one comes from one short run.
 group_worker_model() {
 	local batch name real model
@@ -88,6 +90,12 @@ group_worker_model() {
 	done
 }
 
+# Simulates steps of CPU and their false alarms, beside the HPA and an oracle. Run it after a change
+# of the rule for a surge of CPU or of the pause, and tune with `--seed 1`. This prints the
+# decisions of one case:
+#
+#   builddir=build/bench tests/lib/py tests/bench/harm/cpu_surges.py build/bench --decisions step
+#
 # The floors are the promises of "A surge of CPU" in the autoscaling guide.
 group_cpu_model() {
 	local name value unit floor quarter
@@ -111,12 +119,14 @@ group_cpu_model() {
 	done <harm.out
 }
 
-# All cases together would overload two cores, so that an instant answer would be real work.
+# Sends an anonymous client's requests to real services. Run it after a change of what counts as a
+# call, or of how its time is measured.
 group_floods() {
 	local batch fields
 	prepare regent regentd regent-agent pool-hook
 	install iproute2 tini
 	"$top/contrib/peers" envoy proxies gunicorn || fail "cannot install the peers"
+	# All cases together would overload two cores, so that an instant answer would be real work.
 	for batch in "junk abandoned" "instant pulsed" costly; do
 		# shellcheck disable=SC2086 # A batch is a list of words.
 		builddir=$build python3 "$top/tests/bench/harm/bench_floods.py" $batch \
@@ -127,6 +137,9 @@ group_floods() {
 	done
 }
 
+# Overloads real servers behind real proxies, under Regent and the KPA. Run it after the same
+# changes as `rivals`. OVERLOAD_FLAGS selects cases, such as `envoy step`. PROGRAMS is the folder of
+# another build.
 group_overloads() {
 	local batch fields programs
 	local batches=({regent,kpa}" "{"step retries slower","hung bursts streams"})
@@ -148,6 +161,8 @@ group_overloads() {
 	done
 }
 
+# Overstates the limit of services whose metrics omit their queue, first in the worker model, and
+# then on real servers.
 group_hidden_queue() {
 	local PATH=$PATH:/usr/sbin
 	prepare regent regentd regent-agent tests/bench/harm/bench_harm

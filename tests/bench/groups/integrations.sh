@@ -232,6 +232,7 @@ group_integrations() {
 }
 
 # The rows have no floors, because tests/integration/peers/test_balancing.py asserts the bound.
+# Run it after a change of how a proxy's configuration balances or checks replicas.
 group_balancing() {
 	local fields
 	"$top/contrib/peers" envoy proxies >&2 || fail "cannot install the proxies"

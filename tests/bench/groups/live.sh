@@ -1,5 +1,7 @@
 # Benchmark group `live`, whose three parts run real processes in real time.
 #
+# Run it after a change of the guards, the breaker or the library's policies.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_live() {
@@ -42,6 +44,9 @@ group_live_clients() {
 	live_rows circuits/bench_clients --rounds "${ROUNDS:-5}" ${CLIENT_FLAGS:-}
 }
 
+# Also run this group after a change of process pools, or of the targets that `regent init` writes.
+# STOCK_FLAGS selects cases, as in STOCK_FLAGS='--only gunicorn-step --scrape-proxy'.
+# LIVE_FLAGS='--bundle DIR' gives the ramp another policy than the built-in one.
 group_live_scaling() {
 	PATH=$PATH:/usr/sbin
 	install haproxy
@@ -52,7 +57,7 @@ group_live_scaling() {
 }
 
 # Autoscales gunicorn and aiohttp with the targets that `regent init` writes, for about 17
-# minutes. STOCK_FLAGS is passed on, as in STOCK_FLAGS='--only gunicorn-step --scrape-proxy'.
+# minutes.
 live_stock_servers() {
 	log "the timelines will be in $build/stock-servers"
 	# shellcheck disable=SC2086 # STOCK_FLAGS is a list of words.
@@ -61,8 +66,7 @@ live_stock_servers() {
 
 # Autoscales real processes behind HAProxy through a load ramp
 # (tests/bench/scaling/bench_live.py). Its ROUNDS runs are concurrent, because they mostly
-# wait, and take about 12 minutes. LIVE_FLAGS is passed on, as in
-# LIVE_FLAGS='--bundle DIR' to measure another policy than the built-in one.
+# wait, and take about 12 minutes.
 live_ramp() {
 	local vegeta run pid
 	"$top/contrib/peers" vegeta || fail "cannot install vegeta"

@@ -4,6 +4,8 @@
 # by their geometric mean. STARTUP is the startup time of a replica (default: 120s), for
 # which the floors hold. tests/bench/traces.md names the traces of those floors.
 #
+# Run it after a change of the forecaster.
+#
 # shellcheck shell=bash
 
 # traces_run BUDGET: prints a line for each trace with its name and these figures: cost

@@ -5,6 +5,8 @@
 # capabilities.json. REGO_EVALUATIONS (default: 100000) and REGO_BROKEN (20000) set
 # the number of random evaluations and mutated modules, and REGO_SEED (1) seeds them.
 #
+# Run it after a change of the optimizer, the VM or partial evaluation.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 # shellcheck disable=SC2015 # `A && B || fail` is meant to fail if either command does.
 

@@ -1,6 +1,9 @@
 # Benchmark group `rollouts`: plays mutated policies through default rollouts on a simulated
 # fleet (tests/bench/rollouts/bench_rollouts.py). SEED selects the fleet and the versions.
 #
+# Run it after a change of the rollout analysis, and publish a seed that you did not tune on.
+# `--only NAME` of that script repeats one version.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_rollouts() {

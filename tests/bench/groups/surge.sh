@@ -1,5 +1,6 @@
 # Benchmark groups `surge`, `ingress-surge` and `cpu-surge`: a sudden load on real containers and
-# pods, behind HAProxy, behind a cluster's Envoy pods, or with only a goal for CPU.
+# pods, behind HAProxy, behind a cluster's Envoy pods, or with only a goal for CPU. They need root and
+# an idle machine, and keep each twin's calls per second and decisions.
 #
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
@@ -16,8 +17,11 @@ surge_rows() {
 	done <surge.out
 }
 
-# SURGE_FLAGS selects parts, as in SURGE_FLAGS='--parts step5 burst'. Without it, only the first
-# half hour needs an idle machine.
+# SURGE_FLAGS selects parts, as in SURGE_FLAGS='--parts step5.regent burst'. Without it, only the
+# first half hour needs an idle machine.
+#
+# Twins under the HPA get the same calls. Further parts add retries, failing dependencies and
+# stalls. Run it after a change of the reaction to a sudden load, or of HAProxy's queue.
 group_surge() {
 	prepare regent regentd regent-agent
 	install haproxy uwsgi-core uwsgi-plugin-python3
@@ -28,6 +32,8 @@ group_surge() {
 	[ -n "${SURGE_FLAGS:-}" ] || surge_rows surge surge-steady --parts steady removals --rounds 1
 }
 
+# One of the two Envoy pods is replaced during the step. Run it after a change of how the chart's
+# agent counts calls at an ingress.
 group_ingress_surge() {
 	prepare regent regentd regent-agent
 	install uwsgi-core uwsgi-plugin-python3
@@ -38,6 +44,10 @@ group_ingress_surge() {
 
 # Only the steps run in every round. CPU_SURGE_FLAGS selects parts instead, as in
 # CPU_SURGE_FLAGS='--parts step5' for the README's figures and chart.
+#
+# Further parts add bursts, jobs, a cold deployment and a flood. It needs cgroup v1 and most of two
+# cores. Run it after a change of the node agents' counters, or of their way to the policy.
+# `ROUNDS=1 CPU_SURGE_FLAGS='--parts step5.regent --limit 120'` gives a quick look.
 group_cpu_surge() {
 	prepare regent regentd regent-agent
 	install uwsgi-core uwsgi-plugin-python3

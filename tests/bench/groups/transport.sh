@@ -1,4 +1,5 @@
 # Benchmark groups `transport` and `soak`, which exercise the agent port with mutual TLS.
+# Run both after a change of the agent transport.
 #
 # `transport` (tests/bench/cluster/bench_cluster.py) measures the latency from a commit to AGENTS
 # agents (default: 200), the memory of LOAD_AGENTS agents (1,000), and the reconnection of as many

@@ -1,6 +1,9 @@
 # The group `workers`: RQ and Celery through bursts of one-minute jobs, and modeled Kafka
 # groups in steady traffic, for about 16 minutes.
 #
+# Run it after a change of the pools of workers, or of the targets that `regent init` writes for
+# queues.
+#
 # shellcheck shell=bash disable=SC2154 # contrib/bench sets the shared variables.
 
 group_workers() {

@@ -99,11 +99,19 @@ def defined_names(prefix, *files):
 
 
 def test_bench_help_lists_every_group_and_installs_nothing(top):
-    result = run(top, "bench", "eval", "--help")
+    result = run(top, "bench", "--help")
     listed = re.findall(r"^(\S+) +(?:yes|no) +\d+ +\w", result.stdout, re.MULTILINE)
     defined = defined_names("group_", top / "contrib/bench", *top.glob("tests/bench/groups/*.sh"))
     assert result.returncode == 0
     assert sorted(name.replace("-", "_") for name in listed) == sorted(defined)
+    assert_nothing_created(top)
+
+
+def test_bench_help_of_a_group_has_only_its_own_advice_and_installs_nothing(top):
+    result = run(top, "bench", "--help", "rivals", "growth")
+    assert result.returncode == 0
+    assert "RIVALS_FLAGS" in result.stdout and "OTHER_BUILD" in result.stdout
+    assert "OVERLOAD_FLAGS" not in result.stdout and "shellcheck" not in result.stdout
     assert_nothing_created(top)
 
 
