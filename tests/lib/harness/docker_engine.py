@@ -133,7 +133,7 @@ class DockerEngine:
         """Returns the path of a program that runs the Docker plugin of this source tree."""
         path = write(
             self.folder,
-            "regent-plugin-docker",
+            "bin/regent-plugin-docker",  # Without bin/, this is the plugin's folder of records.
             f"#!{sys.executable} -B\nimport sys\n"
             f"sys.path[:0] = {[PACKAGE, peers.peer('python-docker')]}\n"
             "from regent_plugins.docker import main\nmain()\n",
