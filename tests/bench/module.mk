@@ -55,10 +55,6 @@ tests_bench_integrations_allow_all_authz_server_SOURCES = \
 	tests/bench/integrations/allow_all_authz_server.c
 tests_bench_integrations_allow_all_authz_server_LDADD = $(BASE_LIBS)
 
-check_PROGRAMS += tests/bench/scaling/bench_trace_replay
-tests_bench_scaling_bench_trace_replay_SOURCES = tests/bench/scaling/bench_trace_replay.c
-tests_bench_scaling_bench_trace_replay_LDADD = $(DECISION_LIBS) $(STORAGE_LIBS) -lm
-
 check_PROGRAMS += tests/bench/circuits/bench_breaker_accuracy
 tests_bench_circuits_bench_breaker_accuracy_SOURCES = tests/bench/circuits/bench_breaker_accuracy.c
 tests_bench_circuits_bench_breaker_accuracy_LDADD = $(DECISION_LIBS) -lm

@@ -8,13 +8,13 @@
 #
 # shellcheck shell=bash
 
-# traces_run BUDGET: prints a line for each trace with its name and these figures: cost
-# over the HPA's, cost over the optimum, violating percent, reversals, the HPA's reversals.
+# traces_run FOLDER ARGUMENT...: prints a line for each trace with its name and these figures:
+# cost over the HPA's, cost over the optimum, violating percent, reversals, the HPA's reversals.
 traces_run() {
 	local trace
-	for trace in "$LOAD_TRACES"/*.csv; do
+	for trace in "$1"/*.csv; do
 		./regent policy simulate --trace "$trace" --startup "${STARTUP:-120s}" \
-			--slo-budget "$1" --compare hpa,optimal --json >trace.json ||
+			"${@:2}" --compare hpa,optimal --json >trace.json ||
 			fail "cannot simulate $trace"
 		python3 - "$(basename "$trace" .csv)" <<-'END' || fail "cannot read the result of $trace"
 			import json, sys
@@ -40,8 +40,8 @@ group_traces() {
 	tests/bench/scaling/bench_forecast >forecast.out || fail "bench_forecast failed"
 	row traces tick_10000 "$(median forecast.out with)" ms
 	row traces tick_over_no_forecast "$(median forecast.out ratio)" x '<=' 1.5
-	traces_run 1% >traces.1
-	traces_run 0.1% >traces.01
+	traces_run "$LOAD_TRACES" --slo-budget 1% >traces.1
+	traces_run "$LOAD_TRACES" --slo-budget 0.1% >traces.01
 	while read -r name over_hpa _ violating _; do
 		row traces "1%.$name.cost_over_hpa" "$over_hpa" x '<=' 1.12 1.06
 		row traces "1%.$name.violating" "$violating" % '<=' 1
