@@ -156,6 +156,10 @@ def test_section_ends_at_the_next_heading_of_its_level():
     assert "error_percent" in text and "max_observation_age" not in text
 
 
+def test_link_within_a_section_does_not_name_its_page():
+    assert "Prefer DogStatsD for" in help_text("datadog")
+
+
 def pictures(topic):
     """Returns the description and the URL of each picture of a page."""
     return re.findall(r"^!\[(.+)\]\((.+)\)$", read(PAGES[topic]), re.M)
@@ -277,6 +281,18 @@ def test_relative_links_point_to_existing_files_and_headings():
                 ]:
                     broken.append((path, url))
     assert not broken
+
+
+def test_messages_cite_existing_headings():
+    cited = set()
+    for pattern in "src/**/*.[ch]", "src/**/*.def", "src/**/*.in", "CHANGELOG.md":
+        for path in glob.glob(f"{SOURCE}/{pattern}", recursive=True):
+            # A C string can be written in several parts.
+            text = re.sub(r'(?<!\\)"[\s\\]+"', "", read(path)).replace('\\"', '"')
+            text = re.sub(r"\s+#? ?", " ", text)
+            cited |= set(re.findall(r'"([A-Z][^"]*)" in `?regent help ([a-z-]+)', text))
+    assert len(cited) > 5
+    assert [(name, topic) for name, topic in cited if f"{name} --" not in help_text(topic)] == []
 
 
 def test_repository_paths_in_code_spans_exist():

@@ -55,6 +55,32 @@ plain_text(struct arena *arena, cmark_node *node)
 	return text;
 }
 
+/* Converts a heading in place to the anchor that GitHub gives it. */
+static const char *
+slugify(char *text)
+{
+	char *end = text;
+
+	for (const char *p = text; *p != '\0'; p++)
+		if (isalnum((unsigned char)*p) || strchr(" -_", *p) != NULL)
+			*end++ = *p == ' ' ? '-' : (char)tolower((unsigned char)*p);
+	*end = '\0';
+	return text;
+}
+
+static bool
+has_heading(struct arena *arena, struct str markdown, const char *anchor)
+{
+	while (markdown.len > 0) {
+		struct str line = markdown_next_line(&markdown);
+		char *text = arena_strndup(arena, line.p, line.len);
+
+		if (text[0] == '#' && strcmp(slugify(text + strspn(text, "# ")), anchor) == 0)
+			return true;
+	}
+	return false;
+}
+
 /* Returns the topic that a relative URL such as "../guides/rbac.md#roles" points to,
  * or NULL if it points outside the manual. */
 static const struct topic *
@@ -63,8 +89,11 @@ link_target(const struct renderer *r, const char *url)
 	char *path = arena_strndup(r->arena, url, strcspn(url, "#"));
 	char *slash = strrchr(path, '/');
 
+	if (url[0] == '#' && r->topic->page != NULL &&
+	    !has_heading(r->arena, r->topic->markdown, url + 1))
+		return manual_find(r->manual, r->topic->page);
 	if (path[0] == '\0')
-		return r->topic->page != NULL ? manual_find(r->manual, r->topic->page) : r->topic;
+		return r->topic;
 	if (!str_ends_with(str_from_c(path), STR(".md")))
 		return NULL;
 	path[strlen(path) - strlen(".md")] = '\0';
@@ -122,19 +151,6 @@ adapt_image(const struct renderer *r, cmark_node *image)
 	}
 	MUST(cmark_node_set_url(image, buf_cstr(&url)));
 	buf_fini(&url);
-}
-
-/* Converts a heading in place to the anchor that GitHub gives it. */
-static const char *
-slugify(char *text)
-{
-	char *end = text;
-
-	for (const char *p = text; *p != '\0'; p++)
-		if (isalnum((unsigned char)*p) || strchr(" -_", *p) != NULL)
-			*end++ = *p == ' ' ? '-' : (char)tolower((unsigned char)*p);
-	*end = '\0';
-	return text;
 }
 
 /* Gives the heading of a section that is a topic the anchor of that topic, too. */

@@ -2,7 +2,7 @@
  *
  * Call comparison_begin() and comparison_observe() around the decision of each target and
  * circuit, and comparison_judge() at the end of each tick of targets. The limits are in
- * src/docs/reference/rollout-analysis.md. No function does I/O or is thread-safe. */
+ * README.md. No function does I/O or is thread-safe. */
 #pragma once
 
 #include "decision/rollout/difference.h"

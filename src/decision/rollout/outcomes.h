@@ -2,7 +2,7 @@
  * more errors, rejections or latency than their own past and the other objects predict.
  *
  * The test is a CUSUM chart (Page, 1954) of a binomial likelihood ratio, on a difference in
- * differences. src/docs/reference/rollout-analysis.md lists the minimum effects.
+ * differences. README.md lists the minimum effects.
  *
  * At each scaling tick, call outcomes_observe() for every target and circuit, and then
  * outcomes_judge(). Start in the shadow step, which provides the past; otherwise the past

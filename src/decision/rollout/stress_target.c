@@ -42,7 +42,7 @@ enum {
 #define HEALTHY_ERRORS_MAX 0.002 /* Low enough that a policy does not react to it. */
 #define INCIDENT_ERRORS 0.05 /* Above this rate, the live latency is not the normal one. */
 
-/* What counts as harm, as multiples of the reference in docs/reference/rollout-analysis.md. The
+/* What counts as harm, as multiples of the reference in README.md. The
  * margins let a small change of a threshold pass; `contrib/bench rollouts` measures that. */
 #define TOO_FEW_SHARE 0.75
 #define TOO_FEW_SHARE_IF_SMALLER 0.6 /* The live comparison already judges a smaller size. */
