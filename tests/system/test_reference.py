@@ -27,6 +27,10 @@ MARKDOWN_FILES = [
     f"{DOCS}/README.md",
     *glob.glob(f"{SOURCE}/*.md"),
     f"{SOURCE}/tests/README.md",
+    f"{SOURCE}/tests/lint/README.md",
+    f"{SOURCE}/deploy/README.md",
+    f"{SOURCE}/contrib/clients/README.md",
+    *glob.glob(f"{SOURCE}/src/decision/*/README.md"),
     *SUBSYSTEM_READMES,
 ]
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The constants of the local breaker, from the manual's client protocol.
+// The constants of the local breaker, from the clients' README.
 const (
 	noiseUnit = 100
 	maxNoise  = 14500

@@ -66,7 +66,7 @@ func (a *attempt) interrupted(err error) (verdict, bool) {
 	return verdict{outcome: Neutral, canceled: true}, a.parent.Err() != nil || errors.Is(err, context.Canceled)
 }
 
-// judge follows the table of outcomes in the manual's client protocol.
+// judge follows the table of outcomes in the clients' README.
 func judge[T any](a *attempt, result T, err error) verdict {
 	if v, ok := a.interrupted(err); ok {
 		return v

@@ -1,5 +1,5 @@
 /* A consecutive-failure breaker whose threshold rises with earlier failures.
- * The constants are those of regent-client-protocol(7). */
+ * The constants are those of contrib/clients/README.md. */
 #include "decision/breaker/client_breaker.h"
 
 enum {

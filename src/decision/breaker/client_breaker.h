@@ -1,4 +1,4 @@
-/* The breaker that each client library runs in its own process, as regent-client-protocol(7)
+/* The breaker that each client library runs in its own process, as contrib/clients/README.md
  * specifies it. The agent runs it for callers that have none, and the simulator for its
  * processes. Neither needs Retry-After, forced states or streams. Not thread-safe. */
 #pragma once

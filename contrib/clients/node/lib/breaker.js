@@ -1,5 +1,5 @@
 'use strict';
-// The local breaker of the manual's client protocol, and the breakers of a circuit's instances.
+// The local breaker of the clients' README, and the breakers of a circuit's instances.
 
 // The field `breaker` of a snapshot. `failures` is the shortest run that opens it; 0 turns it off.
 const DEFAULT_TUNING = { failures: 5, wait_ms: 250, max_wait_ms: 5000 };

@@ -1,5 +1,5 @@
 'use strict';
-// The table of outcomes in the manual's client protocol.
+// The table of outcomes in the clients' README.
 //
 // A verdict has an `outcome`. A failure also has the `condition` for a retry, and may have
 // `retryAfterMs`, `overload`, and `final` to prevent a retry. It is `answered` if the service itself

@@ -1,4 +1,4 @@
-"""The local breaker of the client protocol. Times are milliseconds."""
+"""The local breaker of the clients' README. Times are milliseconds."""
 from typing import Literal, NamedTuple
 
 State = Literal["closed", "open", "half_open"]

@@ -2,7 +2,7 @@ package regent;
 
 import regent.Circuit.State;
 
-/** The local breaker of the client protocol. Times are milliseconds. It is not thread-safe. */
+/** The local breaker of the clients' README. Times are milliseconds. It is not thread-safe. */
 final class LocalBreaker {
   private static final int NOISE_MAX = 14_500; // In hundredths of a call, so a run is at most 150.
   private static final long RETRY_AFTER_MAX_MS = 10_000;
