@@ -197,6 +197,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/digest_log.h \
 	src/agent/state/input_status.c \
 	src/agent/state/input_status.h \
+	src/agent/state/last_good.c \
+	src/agent/state/last_good.h \
 	src/agent/state/layer_input.c \
 	src/agent/state/layer_input.h \
 	src/agent/state/policy_files.c \

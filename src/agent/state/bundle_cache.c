@@ -2,8 +2,9 @@
  *
  * A layer is loaded on its own: its missing files are downloaded (policy_files.h), and a worker
  * compiles it. Its last known good version stays in use until that succeeds, whatever happens to
- * the other layers. Outer layers go first, and the namespaces take turns, one chunk or one
- * compilation at a time. The event loop then combines the layers of each namespace.
+ * the other layers, and across a restart (last_good.h). Outer layers go first, and the namespaces
+ * take turns, one chunk or one compilation at a time. The event loop then combines the layers of
+ * each namespace.
  *
  * If a scope has documents, the worker first scans the archive for those that the rules refer to.
  * No other document is downloaded, unless clients may read it through OPA's API.
@@ -12,6 +13,7 @@
  * files do not change. */
 #include "agent/state/bundle_cache.h"
 
+#include "agent/state/last_good.h"
 #include "agent/state/layer_input.h"
 #include "agent/state/unknown_parts.h"
 #include "api/row/summary.h"
@@ -28,7 +30,9 @@ struct cached_layer {
 	struct layer_input *loaded; /* The last known good version, or NULL. */
 	struct policy *policy; /* That version, without any other layer. */
 	struct compiled_bundle *combined; /* For a loaded namespace: with the outer layers. */
-	struct layer_input *wanted; /* The latest version, unless it is the loaded one. */
+	/* The latest version, unless it is the loaded one. After a restart, the last good one may
+	 * precede it. */
+	struct layer_input *wanted;
 	char *rejection; /* Why `wanted` can never be loaded, or NULL. */
 	/* The scope is known to have had no bundle, which then counts as its last good version. */
 	bool was_absent;
@@ -45,6 +49,7 @@ struct bundle_cache {
 	struct net_pool *pool; /* One thread that reads, verifies and compiles. */
 	struct policy_cache *policies;
 	struct policy_files files;
+	struct last_good_file last_good;
 	/* By name. Those of "*" and of the region always exist, and come first. */
 	struct map layers;
 	struct cached_layer *global, *regional;
@@ -118,6 +123,12 @@ is_lacking(const struct cached_layer *layer)
 {
 	return layer != NULL && layer->wanted != NULL && layer->loaded == NULL &&
 	    !layer->was_absent;
+}
+
+static bool
+is_restoring(const struct cached_layer *layer)
+{
+	return layer->wanted != NULL && layer->wanted->is_restored;
 }
 
 /* Returns "eu/shop" for the key "eu/shop/circuit/db", borrowed from it. */
@@ -423,11 +434,25 @@ static void advance(struct bundle_cache *cache);
 static void want_bundle(struct bundle_cache *cache, struct cached_layer *layer,
     const struct catalog_bundle *bundle);
 
+/* Continues with the latest version, whether or not the last good one could be loaded. */
+static void
+end_restoring(struct bundle_cache *cache, struct cached_layer *layer)
+{
+	const struct policy_listing *listing = &cache->listing;
+
+	if (layer->wanted != NULL)
+		layer->wanted->is_restored = false;
+	for (size_t i = 0; i < listing->bundles.n; i++)
+		if (scope_eq(listing->bundles.items[i].scope, scope_parse(str_from_c(layer->name))))
+			want_bundle(cache, layer, &listing->bundles.items[i]);
+}
+
 static void
 job_done(void *data)
 {
 	struct load_job *job = data;
 	struct bundle_cache *cache = job->cache;
+	const bool was_restoring = is_restoring(job->layer);
 	const char *error = job->policy == NULL ?
 	    NULL :
 	    policy_layer(job->policy, job->layer->level)->error;
@@ -444,6 +469,8 @@ job_done(void *data)
 		job->layer->wanted->has_refs = true;
 		want_bundle(cache, job->layer, &job->layer->wanted->bundle);
 	}
+	if (was_restoring)
+		end_restoring(cache, job->layer);
 	if (error != NULL)
 		policy_free(job->policy);
 	vec_fini(&job->sources);
@@ -516,6 +543,9 @@ advance(struct bundle_cache *cache)
 	struct cached_layer *layer, *to_fetch = NULL, *to_compile = NULL;
 
 	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
+		/* The controllers may have pruned the files of an earlier version. */
+		if (is_restoring(layer) && !cache->is_busy && !has_all_files(cache, layer))
+			end_restoring(cache, layer);
 		if (!is_pending(layer))
 			continue;
 		if (goes_before(layer, to_compile) && has_all_files(cache, layer))
@@ -553,9 +583,57 @@ bundle_cache_on_chunk(struct bundle_cache *cache, const struct wire_message *mes
 	advance(cache);
 }
 
+/* Records the last good state of each layer that is behind. */
+static void
+save_last_good(struct bundle_cache *cache)
+{
+	struct last_good_layers layers = { 0 };
+	struct arena *arena = arena_new();
+	const struct cached_layer *layer;
+
+	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;) {
+		const struct layer_input *good = is_restoring(layer) ? layer->wanted :
+								       layer->loaded;
+
+		if (layer->wanted != NULL && good != NULL)
+			avec_push(arena, &layers.list,
+			    ((struct last_good_layer){ good->bundle, good->read }));
+		else if (layer->wanted != NULL && layer->was_absent)
+			avec_push(arena, &layers.list,
+			    ((struct last_good_layer){
+				{ layer->wanted->bundle.scope, .sha256 = STR("") } }));
+	}
+	last_good_save(&cache->last_good, &layers, arena);
+	arena_free(arena);
+}
+
+/* The first refresh drops the layers whose scopes no longer have a bundle. */
+static void
+restore_last_good(struct bundle_cache *cache, const struct last_good_layer *good,
+    struct arena *arena)
+{
+	const struct str name = str_from_c(scope_text(arena, good->bundle.scope));
+	struct cached_layer *layer = map_get(&cache->layers, name);
+
+	if (layer == NULL && scope_level(good->bundle.scope) == LEVEL_NAMESPACE)
+		layer = add_layer(cache, name);
+	if (layer == NULL)
+		return;
+	if (good->bundle.sha256.len == 0) {
+		layer->was_absent = true;
+		return;
+	}
+	set_wanted(layer,
+	    layer_input_new(&good->listing, &good->bundle, &layer_input_all_documents,
+		&cache->files));
+	layer->wanted->is_restored = true;
+	layer->wanted->id = 0; /* No version of the state may count as this one. */
+}
+
 void
 bundle_cache_poll(struct bundle_cache *cache)
 {
+	save_last_good(cache);
 	/* Without a state, it is unknown which of the stored files are in use. */
 	if (!cache->is_busy && state_cache_revision(cache->state_cache) != 0) {
 		policy_files_poll(&cache->files);
@@ -596,6 +674,8 @@ want_bundle(struct bundle_cache *cache, struct cached_layer *layer,
 	const struct document_refs *refs = layer_input_refs(layer->loaded, bundle);
 	uint64_t id;
 
+	if (is_restoring(layer))
+		return;
 	if (refs == NULL)
 		refs = layer_input_refs(layer->wanted, bundle);
 	if (serves_documents(cache, layer) &&
@@ -734,6 +814,9 @@ bundle_cache_new(const struct agent_runtime *runtime, const struct state_cache *
     struct file_writer *writer)
 {
 	struct bundle_cache *cache = mem_zalloc(sizeof(*cache));
+	struct arena *arena = arena_new();
+	const struct last_good_layers saved = last_good_open(&cache->last_good,
+	    runtime->config->data_dir, runtime->config->region, writer, arena);
 
 	cache->runtime = runtime;
 	cache->state_cache = state_cache;
@@ -744,6 +827,9 @@ bundle_cache_new(const struct agent_runtime *runtime, const struct state_cache *
 	cache->global = add_layer(cache, STR("*"));
 	cache->regional = add_layer(cache, str_from_c(runtime->config->region));
 	cache->pool = net_pool_new(runtime->loop, 1, POLICY_QUEUE);
+	for (size_t i = 0; i < saved.list.n; i++)
+		restore_last_good(cache, &saved.list.items[i], arena);
+	arena_free(arena);
 	bundle_cache_refresh(cache);
 	return cache;
 }
@@ -764,6 +850,8 @@ bundle_cache_free(struct bundle_cache *cache)
 		return;
 	cache->is_closing = true;
 	net_pool_close(cache->pool);
+	save_last_good(cache);
+	last_good_close(&cache->last_good);
 	for (size_t i = 0; (layer = next_layer(cache, &i)) != NULL;)
 		remove_layer(cache, layer);
 	map_fini(&cache->layers);

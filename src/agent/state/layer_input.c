@@ -125,11 +125,31 @@ layer_input_catalog(const struct layer_input *input, const struct policy_listing
 {
 	struct catalog catalog = { 0 };
 
+	if (input->is_restored)
+		listing = &input->read;
 	catalog_set_bundle(arena, &catalog, input->bundle);
 	for (size_t i = 0; i < listing->documents.n; i++)
 		if (may_read(&input->bundle, &listing->documents.items[i]))
 			avec_push(arena, &catalog.documents, listing->documents.items[i].entry);
 	return catalog;
+}
+
+/* The listing changes with the state, and last_good.h needs the documents of an earlier one. */
+static void
+note_read_documents(struct layer_input *input, const struct catalog *catalog)
+{
+	struct arena *arena = input->arena;
+
+	for (size_t i = 0; i < catalog->documents.n; i++) {
+		struct catalog_document document = catalog->documents.items[i];
+
+		if (!refers_to(&input->refs, document.path))
+			continue;
+		document.scope = scope_copy(arena, document.scope);
+		document.path = str_copy(arena, document.path);
+		document.sha256 = str_copy(arena, document.sha256);
+		avec_push(arena, &input->read.documents, ((struct listed_document){ document }));
+	}
 }
 
 /* Adds the files of the documents that the rules refer to, and that no other one replaces. Returns
@@ -157,6 +177,7 @@ add_documents(struct layer_input *input, const struct policy_listing *listing,
 		add_file(input, files, POLICY_FILE_DOCUMENT, entry.sha256)->size = document->size;
 		input->external_bytes += MIN(document->size, UINT64_MAX - input->external_bytes);
 	}
+	note_read_documents(input, &catalog);
 	map_fini(&by_digest);
 	arena_free(scratch);
 	return catalog.documents.n != 0;

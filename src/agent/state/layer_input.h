@@ -39,12 +39,14 @@ struct layer_input {
 	uint64_t id;
 	struct catalog_bundle bundle;
 	VEC(struct policy_file *) files; /* The archive, and then the documents that it reads. */
+	struct policy_listing read; /* Has only those documents, without hashes. */
 	uint64_t external_bytes; /* Of those documents. */
 	struct document_refs refs;
 	bool has_refs; /* `refs` are those of its rules. */
 	bool has_all_documents; /* They are layer_input_all_documents instead. */
 	bool needs_refs; /* Without them, it is unknown which documents are missing in `files`. */
 	bool is_compiled;
+	bool is_restored; /* It is from last_good.h, so the state's listing does not apply. */
 };
 
 /* Returns a new input, which counts as a user of its files, and borrows nothing else. */

@@ -1,6 +1,8 @@
 /* Tests that the agent loads each layer of its policy on its own. */
 #include "unit/agent/fixture.h"
 
+#include <unistd.h>
+
 #include "agent/breaker/internal.h"
 #include "agent/state/bundle_cache.h"
 
@@ -227,6 +229,54 @@ TEST(documents_are_shared_and_limited_by_layer)
 	await_error(f, "eu/shop: its data.external has");
 	assert_int_equal(shared_list(layer_of(f, BLOG, LEVEL_NAMESPACE)).len, 3);
 	assert_int_equal(shared_list(layer_of(f, SHOP, LEVEL_NAMESPACE)).len, 2);
+	fixture_stop(f);
+}
+
+static void
+restart_without_controllers(struct fixture *fixture)
+{
+	agent_state_save(fixture->state);
+	fixture_close(fixture);
+	fixture->fakes[0].silent = true;
+	fixture_open(fixture);
+}
+
+TEST(last_good_version_and_its_documents_survive_restarts)
+{
+	struct fixture fixture, *f = &fixture;
+	const char *path;
+
+	fixture_start(f, 1);
+	f->config.data_dir = fixture_directory(f);
+	path = arena_printf(f->arena, "%s/last-good-eu", f->config.data_dir);
+	begin(f,
+	    ROWS(f, CIRCUITS, data_row(f, "eu:shared/list", "[1,2]", 5),
+		bundle_row(f, "eu", 1, READER), bundle_row(f, "eu/shop", 1, READER)));
+	fixture_run_until(f, is_current);
+	f->rows = ROWS(f, CIRCUITS, lost_row(f, "*"), lost_row(f, "eu"),
+	    data_row(f, "eu:shared/list", "[1,2,3]", 7),
+	    bundle_row(f, "eu/shop", 2, "package rules.a\nx := unknown(1)\n"));
+	publish(f, f->rows);
+	for (int restarts = 0; restarts < 2; restarts++) {
+		restart_without_controllers(f);
+		await_versions(f, SHOP, "eu v1, eu/shop v1");
+		assert_int_equal(shared_list(layer_of(f, SHOP, LEVEL_REGION)).len, 2);
+		assert_int_equal(shared_list(layer_of(f, SHOP, LEVEL_NAMESPACE)).len, 2);
+		assert_true(compiled_bundle_is_ready(bundle_cache_region(f->bundles)));
+		assert_false(is_current(f));
+	}
+	assert_int_equal(access(path, F_OK), 0);
+
+	f->fakes[0].silent = false;
+	f->rows = ROWS(f, CIRCUITS, "{\"kind\":\"bundle\",\"key\":\"*\",\"value\":null}",
+	    data_row(f, "eu:shared/list", "[1,2,3]", 7), bundle_row(f, "eu", 1, READER),
+	    bundle_row(f, "eu/shop", 3, READER));
+	publish(f, f->rows);
+	fixture_run_until(f, is_current);
+	assert_string_equal(versions(f, SHOP), "eu v1, eu/shop v3");
+	assert_int_equal(shared_list(layer_of(f, SHOP, LEVEL_REGION)).len, 3);
+	restart_without_controllers(f);
+	assert_int_not_equal(access(path, F_OK), 0);
 	fixture_stop(f);
 }
 
