@@ -33,6 +33,7 @@ const struct format_addition format_additions[] = {
 	{ 2, "command.delete_data.applied" },
 	{ 2, "command.put_target.applied" },
 	{ 2, "command.put_circuit.applied" },
+	{ 2, "command.restore_backup.recreate" },
 	/* The first is the object of any command. */
 	{ 2, "object.key>63" },
 	{ 2, "target.depends_on>63" },

@@ -500,6 +500,32 @@ def test_fencing_token_increases_after_state_is_lost(make_fleet, tmp_path):
     assert platform.tokens() == sorted(platform.tokens()) and platform.tokens()[-1] > before[-1]
 
 
+def test_restore_discards_the_size_that_a_new_cluster_has_decided(make_fleet, tmp_path):
+    fleet = make_fleet(1, *FAST_OPTIONS)
+    platform, controller, backup = Platform(fleet), fleet.any(), str(tmp_path / "backup")
+    agent = platform.agent("n1")
+    platform.put("n1", min=8)
+    platform.wait_run("n1", 8)
+    platform.put("n1")
+    assert fleet.regent("cluster", "backup", backup).code == OK
+    controller.stop()
+    shutil.rmtree(controller.folder)
+    controller.init()
+    fleet.start()
+    agent.wait_log("the controllers have formed a new cluster")
+    # The agent does not follow this cluster, but still reports to it.
+    platform.put("n1")
+    wait_until(lambda: row(fleet, "eu")["desired"] == 8, 20, "the new cluster finds the size")
+    platform.put("n1", max=6)
+    wait_until(lambda: row(fleet, "eu")["desired"] == 6, 20, "the new cluster lowers it")
+    n_runs = len(hook_runs(platform.log, "begin"))
+    assert fleet.regent("cluster", "restore", backup, "--yes").code == OK
+    assert row(fleet, "eu")["desired"] == 8
+    platform.put("n1", min=9)
+    platform.wait_run("n1", 9)
+    assert min(size for _, _, size in hook_runs(platform.log, "begin")[n_runs:]) >= 8
+
+
 def test_fencing_token_increases_after_a_clock_is_set_back(make_fleet, tmp_path):
     """Each step has a new leader and a new agent, so neither knows the earlier tokens."""
     ahead = skewed_clock("+1h")

@@ -24,6 +24,7 @@ enum {
 	BACKUP_IDLE_MS = 60000,
 	BACKUP_CHUNK_BYTES = 1 << 20, /* bytes per response */
 	BACKUP_SPARE_MIB = 128, /* disk space that must stay free */
+	FORMAT_OF_RECREATE = 2, /* the cluster format that has this argument of a restore */
 };
 
 #define BACKUP_ARGS(FIELD) \
@@ -350,6 +351,15 @@ verify_job(void *data)
 	state_view_close(view);
 }
 
+static void
+propose_restore(struct request *request)
+{
+	if (replica_format(request->replica) >= FORMAT_OF_RECREATE)
+		request->args = value_object_with(request->arena, request->args,
+		    value_string_c("recreate"), value_bool(true));
+	propose_args(request, STATE_RESTORE_BACKUP);
+}
+
 /* The format is checked first, because it explains why a newer backup looks invalid. */
 static void
 on_verified(void *data)
@@ -363,7 +373,7 @@ on_verified(void *data)
 	else if (v->e != OK)
 		request_fail_diag(v->request, &v->diag);
 	else
-		propose_args(v->request, STATE_RESTORE_BACKUP);
+		propose_restore(v->request);
 }
 
 static void

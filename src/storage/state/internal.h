@@ -456,9 +456,10 @@ struct backup { /* a parsed backup */
     struct diag *diag);
 /* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);
-/* Restores a target or circuit from its backup row, at the entry's revision. */
+/* Restores a target or circuit from its backup row, at the entry's revision. With `recreates`, a
+ * target keeps nothing of its current row. */
 [[nodiscard]] enum err object_restore(struct apply *a, enum row_object kind,
-    struct value backup_row);
+    struct value backup_row, bool recreates);
 
 /* Deduplication and audit log */
 

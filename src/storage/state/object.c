@@ -838,7 +838,7 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 }
 
 enum err
-object_restore(struct apply *a, enum row_object kind, struct value previous)
+object_restore(struct apply *a, enum row_object kind, struct value previous, bool recreates)
 {
 	struct row_object_ref ref;
 	struct object o;
@@ -848,6 +848,8 @@ object_restore(struct apply *a, enum row_object kind, struct value previous)
 	e = object_get(a, ref.key, kind, &o);
 	if (e != OK)
 		return e;
+	if (recreates)
+		row_target_read(VALUE_UNDEF, &o.target);
 	return kind == ROW_TARGET ? target_restore(a, &o, previous) :
 				    circuit_restore(a, &o, previous);
 }

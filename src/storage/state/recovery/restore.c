@@ -6,7 +6,9 @@
  *    exactly those of the backup.
  * 2. Runtime state of objects that still exist (replica counts, leases, breaker
  *    states) is kept. An old count could remove replicas that serve the current
- *    load.
+ *    load. A new cluster has decided without the backup's rules, however, and the
+ *    agents may not have applied that. It recreates the targets, which then
+ *    continue from their observed size.
  * 3. Agent registrations are merged. History tables are not restored.
  * 4. Revisions, the timeline, permit generations and bundle versions only
  *    increase. The new timeline makes agents fetch a snapshot. Another cluster
@@ -34,6 +36,7 @@ struct restore {
 	struct arena *arena; /* lives for the whole restore */
 	struct backup backup;
 	bool descends; /* the current state descends from the backup's */
+	bool recreates_targets;
 	uint64_t revision; /* revision of the restored rows */
 	uint64_t n_agents;
 	VEC(struct newest) newest;
@@ -473,9 +476,9 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 	case STORE_ACTIVE:
 		return put_active(r, row, value);
 	case STORE_TARGET:
-		return object_restore(r->a, ROW_TARGET, value);
+		return object_restore(r->a, ROW_TARGET, value, r->recreates_targets);
 	case STORE_CIRCUIT:
-		return object_restore(r->a, ROW_CIRCUIT, value);
+		return object_restore(r->a, ROW_CIRCUIT, value, false);
 	case STORE_AGENT:
 		return put_agent(r, row);
 	default:
@@ -778,6 +781,7 @@ apply_restore_backup(struct apply *a, const struct state_command *c, struct valu
 		e = check_revoked(&r, args.restore_roles);
 	if (e != OK)
 		goto out;
+	r.recreates_targets = args.recreate && !r.descends;
 	report_progress(&r, r.backup.rows.len);
 	advance_counters(&r);
 	e = replace(&r);
