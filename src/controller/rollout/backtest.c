@@ -95,9 +95,10 @@ choose_resolution(struct backtest_job *job, int64_t now_s)
 	uint64_t n = input->targets.n + input->circuits.n;
 	uint64_t max = MIN(decisions / minutes + 1, (uint64_t)BACKTEST_TARGETS_MAX);
 
-	input->options = (struct backtest_options){
-		.from_s = now_s - (int64_t)length_s, .to_s = now_s, .period_s = WINDOW_INTERVAL_S
-	};
+	input->options = (struct backtest_options){ .from_s = now_s - (int64_t)length_s,
+		.to_s = now_s,
+		.period_s = WINDOW_INTERVAL_S,
+		.divides_budgets = true };
 	if (length_s <= BLOCK_FINE_RETENTION_S && n <= BACKTEST_TARGETS_MAX &&
 	    n * tens <= decisions)
 		return;

@@ -306,7 +306,8 @@ backtest_decide(struct backtest *c, struct backtest_target *target)
 	difference.needed = MIN(MIN(difference.needed, target->baseline.proposed),
 	    target->observed);
 	difference.has_traffic = difference_has_traffic(result.input);
-	if (!c->options.divides_budgets)
+	/* A decision that is repeated with another allowance replaces the first difference. */
+	if (!is_of_change(c))
 		comparison_add(c->comparison, target->key, &difference);
 	if (!target->candidate.is_absent) {
 		note_failure(c, &difference, &target->failure, &target->policies);
@@ -374,7 +375,7 @@ evaluate_circuit(struct backtest *c, struct backtest_circuit *circuit)
 	versions[SIDE_CANDIDATE].policy = circuit->policies.candidate;
 	arena_reset(c->tick_arena);
 	difference_of_circuit_rows(&c->tick, rows, versions, false, c->tick_arena, &d);
-	if (!c->options.divides_budgets)
+	if (!is_of_change(c))
 		comparison_add(c->comparison, circuit->key, &d);
 	c->coverage.baseline_opens += openings_add(&circuit->baseline, c,
 	    can_deny(c, circuit->rows[SIDE_BASELINE]) && d.results[SIDE_BASELINE] != 0);

@@ -138,8 +138,7 @@ struct backtest_options {
 	/* Called before each tick and each decision. If it returns false,
 	 * evaluation stops. NULL means no time limit. */
 	bool (*should_continue)(void);
-	/* Each side divides its budgets. backtest_judge() is then not available. */
-	bool divides_budgets;
+	bool divides_budgets; /* Each side divides its own. */
 	/* If not 0, the decisions of each side for bystanders. Further ones claim their recorded
 	 * size without being evaluated. */
 	uint64_t bystander_decisions;

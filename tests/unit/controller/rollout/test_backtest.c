@@ -77,10 +77,13 @@ store_traffic(int64_t length_s)
 	window_store_free(fleet);
 }
 
+/* `replicas` is the value of desired_replicas, or a whole package. */
 static void
 push_in(const char *scope, const char *replicas, bool is_staged)
 {
-	struct str archive = bundle_with(replicas, json(m.f, "{}"));
+	struct str archive = str_starts_with(str_from_c(replicas), STR("package")) ?
+	    bundle_of_file("a.rego", replicas, json(m.f, "{}")) :
+	    bundle_with(replicas, json(m.f, "{}"));
 	char hex[SHA256_HEX_SIZE];
 
 	sha256_hex(archive.p, archive.len, hex);
@@ -172,6 +175,21 @@ TEST(halving_version_is_stopped)
 	assert_in_range(stopped.comparison.seconds, PAST_S - 60, PAST_S);
 	assert_int_equal(stopped.comparison.divergences.len, 1);
 	assert_int_equal(active(), 1);
+}
+
+#define BUDGET(max) "package rules.a\nneeds[\"n\"] := 10\nbudget[\"b\"] := {\"max\": " max "}\n"
+
+/* Each target alone fits into either budget. */
+TEST(version_that_starves_a_member_of_a_budget_is_stopped)
+{
+	struct row_rollout stopped;
+
+	put_target(m.f, WEB "-2", 1, 40);
+	store_traffic(PAST_S);
+	assert_int_equal(backtest_against(BUDGET("30"), BUDGET("20")).step, ROW_STEP_SHADOW);
+	stopped = backtest_against(BUDGET("30"), BUDGET("10"));
+	assert_int_equal(stopped.phase, ROW_STOPPED);
+	assert_true(str_find(stopped.reason, STR(": 10 -> 5 replicas"), 0) > 0);
 }
 
 TEST(equivalent_version_advances_to_shadow)
