@@ -471,6 +471,7 @@ read_output(const struct dry_run_ctx *ctx, struct value output, struct dry_run_r
 	ret->needs_peers = done.needs_peers;
 	ret->budget_uses = done.budget_uses.len == 0 ? VALUE_UNDEF : done.budget_uses;
 	ret->breaks_limit = done.breaks_limit;
+	ret->harms_member = done.harms_member;
 	ret->breaks_outer_rule = done.breaks_outer_rule;
 	ret->conflict_level = (enum scope_level)done.conflict_level;
 	ret->hints = done.hints;

@@ -51,6 +51,7 @@ struct dry_run_result {
 	struct value rules;
 	/* A limit ends through an error (rule_errors.h) or an absence (vanished_limits.h). */
 	bool breaks_limit;
+	bool harms_member; /* The new division of a budget is a reason for the verdict. */
 	struct str
 	    hints; /* on the names in the spec of a size_change (spec_hints.h); may be empty */
 	enum scope_level conflict_level; /* The outermost whose rule a size_change contradicts. */

@@ -497,7 +497,7 @@ needs_confirmation(const struct push *push)
 
 /* Returns true for a bundle that must not be activated without an approval. Only a rollout
  * with a live step repeats the checks of the dry run, and even that cannot see that a limit has
- * vanished. */
+ * vanished. Nor does it try new budgets (decision/budget/canary.h). */
 static bool
 must_hold(const struct push *push)
 {
@@ -507,8 +507,8 @@ must_hold(const struct push *push)
 	if (push->match != BUNDLES_DIFFER || push->is_candidate || push->args.planned)
 		return false;
 	return push->dry_run.verdict > ROW_VERDICT_PASSED && push->args.approve.len == 0 &&
-	    (push->dry_run.breaks_limit || !value_defined(push->plan.rules) ||
-		rules.shadow_s + rules.canary_s == 0);
+	    (push->dry_run.breaks_limit || push->dry_run.harms_member ||
+		!value_defined(push->plan.rules) || rules.shadow_s + rules.canary_s == 0);
 }
 
 static bool

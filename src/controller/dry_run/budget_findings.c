@@ -8,13 +8,17 @@ judge_member(struct comparison *run, struct finding *f, const struct budget_memb
     const struct budget_member *after)
 {
 	uint32_t size = before == NULL ? f->size : MIN(f->size, before->entitled);
+	const char *conflict = budget_max_conflict_find(run->arena, before, after);
 
+	f->is_hit_by_division = conflict != NULL;
 	if (f->text == NULL)
-		f->text = budget_max_conflict_find(run->arena, before, after);
+		f->text = conflict;
 	if (after->entitled < size && !after->claim.is_observed) {
 		f->cut = (struct budget_cut){ true, size, after->entitled };
 		difference_record_cut(&f->difference, size, after->entitled);
 		finding_track_peak(run, f);
+		/* With room to spare, the cause is a ceiling or a lower need. */
+		f->is_hit_by_division |= budget_member_room(after) < size;
 	}
 	finding_judge_live(run, f, NULL);
 }

@@ -48,6 +48,7 @@ struct finding {
 	struct budget_claim claims[SIDES];
 	uint32_t size; /* of a target, before the change */
 	struct budget_cut cut;
+	bool is_hit_by_division; /* The cut, or a conflict of maximums, is its budgets' doing. */
 	struct budget_room room[SIDES];
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };

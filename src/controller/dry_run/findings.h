@@ -40,6 +40,7 @@ struct dry_run_object {
 	FIELD(errors, STR, OPTIONAL, "a note on new errors of built-in functions") \
 	FIELD(untested, STR, OPTIONAL, "a note on stress tests that ran out of steps") \
 	FIELD(breaks_limit, BOOL, OPTIONAL, "a limit ends without a value that says so") \
+	FIELD(harms_member, BOOL, OPTIONAL, "a budget harms one of its members") \
 	FIELD(left, STR, OPTIONAL, "a note on the rules that a spec leaves") \
 	FIELD(hints, STR, OPTIONAL, "on the labels and parameters of a spec") \
 	FIELD(breaks_outer_rule, BOOL, OPTIONAL, "a rule of an outer scope starts to fail") \

@@ -194,6 +194,16 @@ left_rules_text(const struct comparison *run)
 	return "";
 }
 
+static bool
+harms_member(const struct comparison *run)
+{
+	for (size_t i = 0; i < run->evaluated; i++)
+		if (run->findings[i].is_hit_by_division &&
+		    run->findings[i].verdict == ROW_VERDICT_FAILED)
+			return true;
+	return false;
+}
+
 struct value
 dry_run_output(struct comparison *run)
 {
@@ -206,6 +216,7 @@ dry_run_output(struct comparison *run)
 	    { "untested", wire_text_c(run->untested) },
 	    { "left", value_string_c(left_rules_text(run)) },
 	    { "breaks_limit", value_bool(run->breaks_limit) },
+	    { "harms_member", value_bool(harms_member(run)) },
 	    { "breaks_outer_rule", value_bool(run->breaks_outer_rule) },
 	    { "settings", value_string_c(settings_text(run)) },
 	    { "may_pass_later", value_bool(!run->out_of_fuel) });

@@ -527,6 +527,24 @@ TEST(push_whose_data_loses_the_path_of_a_ceiling_is_held)
 	}
 }
 
+#define CANARY ",\"rules\":{\"canary\":\"1h\"}"
+#define RUNS_20 "'replicas':20"
+#define SHARED(max) "budget[\"b\"] := {\"max\": " max "}"
+
+/* The active version divides the budgets in every live step, so none of them shows the cut. */
+TEST(rollout_does_not_excuse_a_budget_that_collapses_its_members)
+{
+	grant_roles();
+	must(send_spec(TEAM, WEB, RUNS_20, ""));
+	must(send_spec(TEAM, WEB "-2", RUNS_20, ""));
+	store_bundle(REGION, SHARED("40"), "{}");
+	send_bundle(REGION, SHARED("20"), CANARY);
+	expect_outcome(ERR_HELD, "20 -> 10 replicas");
+	must(send_bundle(REGION, SHARED("36"), CANARY));
+	must(send_bundle(REGION, SHARED("40") "\n" CEILING "5", CANARY));
+	must(send_bundle(REGION, SHARED("20"), CANARY APPROVE));
+}
+
 TEST(rollout_does_not_excuse_a_dropped_limit_but_a_rollback_does)
 {
 	grant_roles();
