@@ -36,6 +36,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/admission/process/runner.h \
 	src/controller/admission/push.c \
 	src/controller/admission/reactivate.c \
+	src/controller/admission/recent_peaks.c \
+	src/controller/admission/recent_peaks.h \
 	src/controller/admission/service.c \
 	src/controller/admission/service.h \
 	src/controller/admission/signature.c \

@@ -32,7 +32,7 @@ struct dry_run_options {
 	/* Instead of a comparison, this fails if it contradicts an active rule of `scope`, or of
 	 * an outer scope. */
 	const struct size_change *size;
-	struct value peaks; /* from the document's previous dry run, or undefined */
+	struct value peaks; /* from the dry run of the previous change, or undefined */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */
 	/* The latest Prometheus results, in the format of tick.queried. */
 	struct value queried;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "controller/dry_run/budget_room.h"
+#include "controller/admission/recent_peaks.h"
 #include "controller/admission/service.h"
 #include "value/reader/reader.h"
 
@@ -16,6 +17,7 @@ struct bundle_service {
 	bool is_expiring; /* A job ends idle dry-run processes. */
 	struct map room_queues; /* region -> the edit that has its turn to take room (specs.c) */
 	struct budget_rooms rooms;
+	struct recent_peaks peaks;
 };
 
 extern const struct rpc_command push_commands[], document_commands[], plan_commands[];

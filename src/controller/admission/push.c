@@ -53,6 +53,7 @@ struct push {
 	struct format_addition need; /* the newest cluster format that the bundle uses */
 	struct value files; /* file names, for display */
 	struct value queried; /* latest Prometheus results */
+	struct value peaks; /* from recent_peaks_get() */
 	struct dry_run_result dry_run;
 	bool in_steps; /* roll out in steps even without rollout rules */
 	struct staging_plan plan;
@@ -284,6 +285,7 @@ run_dry_run(struct push *push, const struct bundle *bundle, struct str archive)
 		.has_active_files = push->match != BUNDLES_DIFFER,
 		.request = request,
 		.queried = push->queried,
+		.peaks = push->peaks,
 	};
 
 	push->dry_run = dry_run(&options, request->arena);
@@ -564,6 +566,19 @@ describe_same_files(const struct push *push, struct value result)
 		    is_from_source(push) ? value_string(push->active.sha256) : VALUE_UNDEF }));
 }
 
+/* An approval accepts the new sizes, and a rollout judges them on its own evidence. */
+static void
+remember_peaks(const struct push *push)
+{
+	const bool counts = push->dry_run.verdict == ROW_VERDICT_PASSED &&
+	    !value_defined(push->plan.rules);
+
+	if (push->args.activate.tag != VALUE_FALSE && push->match == BUNDLES_DIFFER &&
+	    !must_hold(push))
+		recent_peaks_set(&push->service->peaks, push->scope,
+		    counts ? push->dry_run.peaks : VALUE_UNDEF);
+}
+
 static void
 on_committed(enum err e, const struct state_result *result, void *data)
 {
@@ -575,14 +590,16 @@ on_committed(enum err e, const struct state_result *result, void *data)
 		request_add_note(push->request,
 		    "version %llu is being rolled out in steps: see `regent rollout status`",
 		    (unsigned long long)done.version);
-	if (e != OK || result->code != OK)
+	if (e != OK || result->code != OK) {
 		fail_proposal(push, e, result);
-	else
-		request_done(push->request,
-		    with_findings(push,
-			push->match == BUNDLES_DIFFER ? result->value :
-							describe_same_files(push, result->value)),
-		    result->revision);
+		return;
+	}
+	remember_peaks(push);
+	request_done(push->request,
+	    with_findings(push,
+		push->match == BUNDLES_DIFFER ? result->value :
+						describe_same_files(push, result->value)),
+	    result->revision);
 }
 
 /* Adds the arguments that a push shares with an activation and a rollout. */
@@ -856,6 +873,7 @@ push_start(struct bundle_service *service, struct request *request, bool in_step
 	push->bytes = request->body;
 	push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;
+	push->peaks = recent_peaks_get(&service->peaks, push->scope, request->arena);
 	(void)prometheus_latest(service->prometheus, request->arena, &push->queried);
 	validation_init(&push->validation);
 	request->data = push;

@@ -8,6 +8,7 @@
 #include "decision/rollout/stress.h"
 
 enum {
+	PEAK_S = 600, /* Changes within this time count as one. */
 	REASON_FINDING_BYTES = 300,
 	OBJECT_FUEL = 100000, /* Evaluation steps that each object earns. */
 	/* Samples of each kind of object, which keep a large region's dry run within seconds. */

@@ -23,7 +23,6 @@ enum {
 	RULE_FUEL = 2048,
 	REQUEST_RULES_MAX = 1000,
 	PEAKS_MAX = 16, /* The targets that shrank most are tracked. */
-	PEAK_S = 600, /* Changes within this time count as one. */
 };
 
 /* Evaluation */

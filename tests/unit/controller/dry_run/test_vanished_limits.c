@@ -545,6 +545,20 @@ TEST(rollout_does_not_excuse_a_budget_that_collapses_its_members)
 	must(send_bundle(REGION, SHARED("20"), CANARY APPROVE));
 }
 
+TEST(pushes_that_collapse_a_target_together_are_held)
+{
+	grant_roles();
+	must(send_spec(TEAM, WEB, RUNS_20, ""));
+	must(send_bundle(TEAM, CEILING "18", ""));
+	must(send_bundle(REGION, CEILING "14", ",\"dry_run\":true"));
+	must(send_bundle(REGION, CEILING "14", ""));
+	must(send_bundle(REGION, CEILING "14\n" FLOOR, ""));
+	send_bundle(REGION, CEILING "11", "");
+	expect_outcome(ERR_HELD, "20 -> 11 replicas with the other changes");
+	must(send_bundle(REGION, CEILING "11", APPROVE));
+	must(send_bundle(REGION, CEILING "9", ""));
+}
+
 TEST(rollout_does_not_excuse_a_dropped_limit_but_a_rollback_does)
 {
 	grant_roles();
