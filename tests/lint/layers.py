@@ -167,6 +167,7 @@ PUBLIC_HEADERS = {
         "decision/breaker/sampling.h",
         "decision/breaker/trip.h",
         "decision/rollout/outage_risk.h",
+        "decision/rollout/setting_changes.h",
         "decision/rollout/stress.h",
     ],
     "storage": [

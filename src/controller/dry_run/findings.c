@@ -137,6 +137,25 @@ describe_dropped_limit(struct comparison *run, const struct finding *f,
 		match->reason));
 }
 
+/* Describes a limit of an outer scope that a later period of the bundle's schedule ends. */
+static const char *
+describe_scheduled_end(struct comparison *run, const struct finding *f,
+    const struct rule_comparison *target)
+{
+	const struct value spec = wire_get(f->object->rows[AFTER], "spec");
+
+	for (int level = LEVEL_GLOBAL; level > (int)scope_level(run->job->scope); level--) {
+		const char *rule = limit_ended_by_schedule(&run->limits, target,
+		    (struct value[]){ spec, spec }, (enum scope_level)level, run->scratch);
+
+		if (rule == NULL)
+			continue;
+		run->breaks_outer_rule |= is_only_bundle_changed(run, f);
+		return arena_printf(run->scratch, "the settings would end %s", rule);
+	}
+	return NULL;
+}
+
 /* The limits that a spec leaves are judged with the roles of its author (rule_conflicts.h). */
 static void
 find_vanished_limit(struct comparison *run, struct finding *f, const struct rule_comparison *object)
@@ -151,8 +170,10 @@ find_vanished_limit(struct comparison *run, struct finding *f, const struct rule
 	text = limit_lost_by_data(&run->limits, object, run->scratch);
 	if (job->kind == DRY_RUN_BUNDLE) {
 		const char *dropped = describe_dropped_limit(run, f, object);
+		const char *later = describe_scheduled_end(run, f, object);
 
-		text = text != NULL ? text : dropped;
+		if (text == NULL)
+			text = dropped != NULL ? dropped : later;
 	}
 	if (text == NULL)
 		return;

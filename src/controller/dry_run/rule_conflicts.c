@@ -305,6 +305,10 @@ find_left_limit(const struct conflict_check *check)
 	target.sides[BEFORE] = evaluate_side(check, check->stored.spec.raw);
 	target.sides[AFTER] = evaluate_side(check, check->change->spec);
 	rule = limit_left_by_spec(&search, &target, check->level, check->arena);
+	if (rule == NULL)
+		rule = limit_ended_by_schedule(&search, &target,
+		    (struct value[]){ check->stored.spec.raw, check->change->spec }, check->level,
+		    check->arena);
 	return rule == NULL ? NULL :
 			      arena_printf(check->arena, "the spec leaves or loosens %s rule %s",
 				  describe_owner(check->level), rule);

@@ -7,6 +7,9 @@
 #include "api/wire/wire.h"
 #include "base/str_split.h"
 #include "controller/dry_run/mistyped_names.h"
+#include "decision/rollout/setting_changes.h"
+
+#define SCHEDULE_END_S (INT64_MAX / NS_PER_S) /* A later time overflows in nanoseconds. */
 
 enum {
 	CAPS = RULE_BIT(RULE_AT_MOST) | RULE_BIT(RULE_BUDGET),
@@ -803,6 +806,138 @@ kept_ceiling_dropped_by_bundle(const struct rule_comparison *target, enum scope_
 		}
 		if (!still_binds)
 			return kept;
+	}
+	return NULL;
+}
+
+/* Schedules */
+
+struct scheduled_max { /* The values of input.spec.max from one time on. */
+	uint32_t sides[SIDES];
+	int64_t at_s;
+};
+
+struct scheduled_maxes {
+	VEC(struct scheduled_max) list; /* The sides differ, and no pair appears twice. */
+};
+
+static void
+add_scheduled_max(struct scheduled_maxes *maxes, const struct scale_settings settings[SIDES],
+    const struct value specs[SIDES], int64_t at_s, struct arena *arena)
+{
+	struct scheduled_max max = { .at_s = at_s };
+
+	for (int side = 0; side < SIDES; side++) {
+		struct row_target_spec spec;
+
+		row_target_spec_read(specs[side], &spec);
+		max.sides[side] = schedule_bounds_at(&settings[side].schedule, at_s,
+		    (uint32_t)MIN(spec.min, SCALE_REPLICAS_MAX),
+		    (uint32_t)MIN(MAX(spec.max, spec.min), SCALE_REPLICAS_MAX))
+				      .max;
+	}
+	for (size_t i = 0; i < maxes->list.n; i++)
+		if (memcmp(maxes->list.items[i].sides, max.sides, sizeof(max.sides)) == 0)
+			return;
+	if (max.sides[BEFORE] != max.sides[AFTER])
+		avec_push(arena, &maxes->list, max);
+}
+
+/* Reads both maximums at the next start and end of each period of either side. */
+static struct scheduled_maxes
+find_scheduled_maxes(const struct rule_comparison *target, const struct value specs[SIDES],
+    int64_t now_s, struct arena *arena)
+{
+	struct scheduled_maxes maxes = { 0 };
+	struct scale_settings settings[SIDES];
+	struct setting_layer *layers[SIDES];
+
+	for (int side = 0; side < SIDES; side++)
+		layers[side] = object_version_scale_settings(target->key,
+		    &(struct object_version){ target->sides[side].policy, specs[side] },
+		    &settings[side]);
+	for (int side = 0; side < SIDES; side++) {
+		for (size_t i = 0; i < settings[side].schedule.n; i++) {
+			const struct schedule_span span =
+			    schedule_next_span(&settings[side].schedule.rows[i], now_s);
+
+			if (span.start_s > now_s && span.start_s < SCHEDULE_END_S)
+				add_scheduled_max(&maxes, settings, specs, span.start_s, arena);
+			if (span.end_s > now_s && span.end_s < SCHEDULE_END_S)
+				add_scheduled_max(&maxes, settings, specs, span.end_s, arena);
+		}
+	}
+	for (int side = 0; side < SIDES; side++)
+		setting_layer_free(layers[side]);
+	return maxes;
+}
+
+static struct probed_object
+with_max(struct probed_object object, uint32_t max, struct arena *arena)
+{
+	object.input = value_object_with(arena, object.input, value_string_c("spec"),
+	    value_object_with(arena, wire_get(object.input, "spec"), value_string_c("max"),
+		value_int(max)));
+	return object;
+}
+
+/* Returns a limit that only the maximum of `edit->before` has, unless `max` is as strict. */
+static const char *
+find_limit_ended_by_max(const struct spec_edit *edit, uint32_t max)
+{
+	const struct rule_set *set = policy_rule_set(edit->before.policy);
+	const struct rule_comparison target = {
+		.sides = { { edit->before.policy, edit->before.input,
+			       evaluate_caps(edit, edit->before.input) },
+		    { edit->edited.policy, edit->edited.input,
+			evaluate_caps(edit, edit->edited.input) } }
+	};
+	const struct rule_results *before = &target.sides[BEFORE].results;
+
+	for (size_t i = 0; i < before->matches.n; i++)
+		if (is_dropped(&target, &before->matches.items[i]))
+			return rule_describe(edit->arena,
+			    get_rule(edit->before.policy, &before->matches.items[i]),
+			    before->matches.items[i].reason);
+	for (size_t i = 0; i < set->rules.n; i++) {
+		const struct rule *rule = &set->rules.items[i];
+
+		if (rule->origin.level != edit->level || (RULE_BIT(rule->kind) & CAPS) == 0 ||
+		    rule_results_of_definition(before, i) != NULL ||
+		    !leaves_volatile_rule(edit, rule) || joins_other_definition(edit, rule))
+			continue;
+		/* The ceiling is NAN unless it is a constant. */
+		if (!(rule_probe_outlook(&edit->search->probe, &edit->before, rule).ceiling >= max))
+			return rule_describe(edit->arena, rule, NULL);
+	}
+	return NULL;
+}
+
+const char *
+limit_ended_by_schedule(struct limit_search *search, const struct rule_comparison *target,
+    const struct value specs[SIDES], enum scope_level level, struct arena *arena)
+{
+	const struct probed_object object = probed_side(target, AFTER);
+	struct scheduled_maxes maxes;
+	char time[RFC3339_MAX];
+
+	if (policy_layer(object.policy, level) == NULL ||
+	    (policy_rule_set(object.policy)->kinds & CAPS) == 0 ||
+	    wire_get(object.input, "spec").tag != VALUE_OBJECT)
+		return NULL;
+	maxes = find_scheduled_maxes(target, specs, search->probe.tick->tick_ns / NS_PER_S, arena);
+	for (size_t i = 0; i < maxes.list.n && has_fuel(search); i++) {
+		const struct scheduled_max *max = &maxes.list.items[i];
+		const struct spec_edit edit = { search, level,
+			with_max(object, max->sides[BEFORE], arena),
+			with_max(object, max->sides[AFTER], arena), arena };
+		const char *rule = find_limit_ended_by_max(&edit, max->sides[AFTER]);
+
+		if (rule == NULL)
+			continue;
+		clock_format_rfc3339(max->at_s * NS_PER_S, time);
+		return arena_printf(arena, "%s at %s, when the schedule makes input.spec.max %u",
+		    rule, time, max->sides[AFTER]);
 	}
 	return NULL;
 }

@@ -27,6 +27,12 @@ struct limit_search { /* It serves all objects of a dry run. */
 const char *limit_left_by_spec(struct limit_search *search, const struct rule_comparison *target,
     enum scope_level level, struct arena *arena);
 
+/* Describes a ceiling or budget of `level` that ends because the new schedule changes
+ * input.spec.max at a later time, or returns NULL. A spec or a bundle may set that schedule. */
+const char *limit_ended_by_schedule(struct limit_search *search,
+    const struct rule_comparison *target, const struct value specs[SIDES], enum scope_level level,
+    struct arena *arena);
+
 /* Names the rules of any kind that new labels or parameters leave, or returns NULL. */
 const char *rules_left_by_spec(struct limit_search *search, const struct rule_comparison *object,
     struct arena *arena);

@@ -82,9 +82,8 @@ add_difference(void *data, enum row_object kind, const struct setting_difference
 	setting_changes_add_value(kind, difference->name, difference->values[1], list);
 }
 
-/* Returns the layer from which the lists of `ret` borrow, which the caller frees. */
-static struct setting_layer *
-read_scale_settings(struct str key, const struct object_version *version,
+struct setting_layer *
+object_version_scale_settings(struct str key, const struct object_version *version,
     struct scale_settings *ret)
 {
 	struct setting_layer *layer = NULL;
@@ -103,8 +102,8 @@ setting_changes(enum row_object kind, struct str key, const struct object_versio
 
 	if (kind == ROW_TARGET) {
 		struct scale_settings a, b;
-		struct setting_layer *first = read_scale_settings(key, before, &a);
-		struct setting_layer *second = read_scale_settings(key, after, &b);
+		struct setting_layer *first = object_version_scale_settings(key, before, &a);
+		struct setting_layer *second = object_version_scale_settings(key, after, &b);
 
 		scale_settings_diff(&a, &b, add_difference, &list);
 		setting_layer_free(first);

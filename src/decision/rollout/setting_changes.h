@@ -12,6 +12,11 @@ struct object_version {
 	struct value call_settings; /* A circuit's, normalized; may be undefined. */
 };
 
+/* Reads the settings of a target. Returns the layer from which the lists of `ret` borrow, which the
+ * caller frees. */
+struct setting_layer *object_version_scale_settings(struct str key,
+    const struct object_version *version, struct scale_settings *ret);
+
 /* Returns the value of `field` in normalized call settings, or undefined. */
 struct value call_field_value(struct value settings, const struct call_field *field);
 

@@ -559,6 +559,25 @@ TEST(pushes_that_collapse_a_target_together_are_held)
 	must(send_bundle(REGION, CEILING "9", ""));
 }
 
+#define IF_LARGE " if input.spec.max > 30"
+#define IN_2100_MAX(max) "'schedule':[{'from':'2100-01-01','to':'2100-02-01','max':" max "}]"
+
+TEST(later_period_of_a_teams_schedule_cannot_end_an_outer_limit)
+{
+	grant_roles();
+	must(send_spec(TEAM, WEB, "", ""));
+	store_bundle(REGION, CEILING "5" IF_LARGE, "{}");
+	send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("30") "}", APPROVE);
+	expect_outcome(ERR_HELD, "at_most \"c\" (eu: a.rego:2) at 2100-01-01");
+	send_bundle_with(TEAM, FLOOR, "{'regent':{'scaling':{" IN_2100_MAX("30") "}}}", APPROVE);
+	expect_outcome(ERR_REFUSED, "at_most \"c\" (eu: a.rego:2) at 2100-01-01");
+	/* These periods keep the ceiling, or are stricter. */
+	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("35") "}", ""));
+	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("4") "}", ""));
+	must(send_spec(REGION, WEB, "'settings':{" IN_2100_MAX("30") "}", APPROVE));
+	must(send_spec(TEAM, WEB, TEST_STAGE ",'settings':{" IN_2100_MAX("30") "}", ""));
+}
+
 TEST(rollout_does_not_excuse_a_dropped_limit_but_a_rollback_does)
 {
 	grant_roles();
