@@ -531,12 +531,31 @@ TEST(push_whose_data_loses_the_path_of_a_ceiling_is_held)
 #define RUNS_20 "'replicas':20"
 #define SHARED(max) "budget[\"b\"] := {\"max\": " max "}"
 
+/* A budget does not cut the initial size of a target that has had no decision yet. */
+static void
+run_20_replicas(const char *key)
+{
+	const int64_t tick_ns = clock_wall_ns() - PERIOD_S * NS_PER_S;
+	const struct pipeline_observed observed = {
+		.known = true, .at_ns = tick_ns, .replicas = 20
+	};
+	const struct policy_active active = policy_as_active(NULL);
+	struct tick tick;
+	struct tick_result result;
+
+	must(send_spec(TEAM, key, "", ""));
+	tick = tick_init(windows_store(m.windows), tick_ns, PERIOD_S * NS_PER_S, &active);
+	pipeline_target(&tick, row_of(m.f, STATE_TABLE_TARGET, key), &observed, m.f->arena,
+	    &result);
+	does(m.f, STATE_DECIDE, OBJECT(m.f->arena, { "rows", value_array(&result.row, 1) }));
+}
+
 /* The active version divides the budgets in every live step, so none of them shows the cut. */
 TEST(rollout_does_not_excuse_a_budget_that_collapses_its_members)
 {
 	grant_roles();
-	must(send_spec(TEAM, WEB, RUNS_20, ""));
-	must(send_spec(TEAM, WEB "-2", RUNS_20, ""));
+	run_20_replicas(WEB);
+	run_20_replicas(WEB "-2");
 	store_bundle(REGION, SHARED("40"), "{}");
 	send_bundle(REGION, SHARED("20"), CANARY);
 	expect_outcome(ERR_HELD, "20 -> 10 replicas");
@@ -569,7 +588,8 @@ TEST(later_period_of_a_teams_schedule_cannot_end_an_outer_limit)
 	store_bundle(REGION, CEILING "5" IF_LARGE, "{}");
 	send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("30") "}", APPROVE);
 	expect_outcome(ERR_HELD, "at_most \"c\" (eu: a.rego:2) at 2100-01-01");
-	send_bundle_with(TEAM, FLOOR, "{'regent':{'scaling':{" IN_2100_MAX("30") "}}}", APPROVE);
+	send_bundle_with(TEAM, FLOOR, "{'regent':{'targets':{'*':{" IN_2100_MAX("30") "}}}}",
+	    APPROVE);
 	expect_outcome(ERR_REFUSED, "at_most \"c\" (eu: a.rego:2) at 2100-01-01");
 	/* These periods keep the ceiling, or are stricter. */
 	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("35") "}", ""));
