@@ -245,9 +245,8 @@ guide_topics = autoscaling aws budgets call-graphs circuit-breaking client-libra
 reference_topics = api circuit-details client-protocol commands configuration \
 	custom-resources hook input limits measurements metrics rollout-analysis scaling-details \
 	scenarios sources target
-manual_images = architecture autoscaling circuit-states cpu-surge decision hpa-comparison memory \
-	rollout slo-steps surge
-section_topics = $(shell sed -n 's/^<!-- topic: \(.*\) -->$$/\1/p' $(srcdir)/src/docs/*/*.md)
+manual_images = architecture autoscaling circuit-states cpu-surge decision hpa-comparison rollout \
+	slo-steps
 topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics) \
 	$(section_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md src/docs/tutorial/haproxy.md \

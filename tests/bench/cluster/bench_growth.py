@@ -49,7 +49,7 @@ SCALED = {
 }
 FORECAST = {"min": 1, "max": 100, "replicas": 2, "concurrency": 4, "slo": {"p99_latency": "500ms"}}
 SAMPLE_STEP = 41  # between the targets whose forecast is checked
-GUIDE = os.path.join(fleet.SOURCE, "src", "docs", "guides", "sizing.md")
+GUIDE = os.path.join(fleet.SOURCE, "src", "docs", "reference", "measurements.md")
 TABLE_HEAD = "| Load | Leader | Follower | Result |\n| -- | -- | -- | -- |\n"
 
 
@@ -629,7 +629,7 @@ def main():
     parser.add_argument(
         "--write-guide",
         action="store_true",
-        help="update the sizing guide's rows for the loads that ran",
+        help="update the rows of measurements.md for the loads that ran",
     )
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)

@@ -9,7 +9,7 @@ programs in $builddir. It prints the arguments of `row` in contrib/bench, after 
 finished trials. These files in the output directory are kept up to date:
 
     rows.txt, rounds.txt     the medians, and the values of each round
-    surge.svg                the manual's chart of the part `kubelet`
+    surge.svg                the chart of the part `kubelet`
     progress.log             the timetable, the use of the CPU, and the clients' longest delay
     TRIAL/series.tsv         the calls and the size in each second since the event
     TRIAL/orders.tsv         each change of the size, with its reason
