@@ -247,6 +247,7 @@ reference_topics = api circuit-details client-protocol commands configuration \
 	scenarios sources target
 manual_images = architecture autoscaling circuit-states cpu-surge decision hpa-comparison rollout \
 	slo-steps
+section_topics = $(shell sed -n 's/^<!-- topic: \(.*\) -->$$/\1/p' $(srcdir)/src/docs/*/*.md)
 topic_names = tutorial haproxy concepts glossary limitations $(guide_topics) $(reference_topics) \
 	$(section_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md src/docs/tutorial/haproxy.md \
