@@ -173,8 +173,11 @@ apply_settings(struct regent *r)
 		r->trip_settings = pipeline_local_trip_settings(r->loop->options->policy,
 		    (struct pipeline_local){ .key = row.key, .spec = row.spec.raw }, &settings,
 		    SIM_BEGIN_S * NS_PER_S);
-	for (size_t i = 0; i < (size_t)r->loop->scenario->agents; i++)
+	for (size_t i = 0; i < (size_t)r->loop->scenario->agents; i++) {
 		r->trips[i].trip.settings = r->trip_settings;
+		r->trips[i].trip.may_trip = r->loop->scenario->traits.has_proxies &&
+		    r->n_instances == 0;
+	}
 	if (settings.slow_ms != 0)
 		r->loop->slow_ms = settings.slow_ms;
 }
@@ -274,12 +277,13 @@ advance_trip(struct regent *r, const struct verdict *verdict, size_t agent)
 	return verdict->schedules != NULL;
 }
 
+/* Returns true if the agent's breaker admits a call, which may be its probe. */
 static bool
-passes_outage(struct agent_trip *agent, const struct process *process, int64_t now_ms)
+passes_trip(struct agent_trip *agent)
 {
 	const struct breaker *breaker = &agent->trip.breaker;
 
-	if (breaker->state == ROW_CLOSED || client_breaker_passes_outage(&process->breaker, now_ms))
+	if (breaker->state == ROW_CLOSED)
 		return true;
 	if (breaker->state == ROW_OPEN || agent->probed_generation == breaker->generation)
 		return false;
@@ -292,10 +296,15 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 {
 	struct agent_breaker *agent = get_agent_breaker(r, verdict, call);
 	struct str caller = { (const char *)&call->session, sizeof(call->session) };
+	struct agent_trip *trip = &r->trips[call->agent];
+	bool is_outage = advance_trip(r, verdict, call->agent);
 
-	if (advance_trip(r, verdict, call->agent))
-		return passes_outage(&r->trips[call->agent], &r->processes[call->process],
-		    r->loop->now_ms);
+	if (r->loop->scenario->traits.has_proxies && trip->trip.breaker.state != ROW_CLOSED)
+		return passes_trip(trip);
+	if (is_outage)
+		return client_breaker_passes_outage(&r->processes[call->process].breaker,
+			   r->loop->now_ms) ||
+		    passes_trip(trip);
 	if (verdict->state == ROW_CLOSED || r->is_observed)
 		return true;
 	if (verdict->share != 0)
@@ -357,7 +366,9 @@ report_process(struct regent *r, const struct call *call, struct trip_calls call
 	struct tick_result result;
 
 	calls.is_tripped = r->processes[call->process].breaker.is_open;
-	trip_record(&agent->trip, call->process + 1U, &calls, wall_ns(now_ms));
+	trip_record(&agent->trip,
+	    r->loop->scenario->traits.has_proxies ? TRIP_NO_PROCESS : call->process + 1U, &calls,
+	    wall_ns(now_ms));
 	if (agent->trip.has_news && agent->news_ms == 0)
 		agent->news_ms = now_ms + TRIP_NEWS_DELAY_MS;
 	if (!agent->trip.has_news || now_ms < agent->news_ms)
@@ -384,7 +395,8 @@ end_in_process(struct regent *r, const struct call *call, bool ok)
 		report_process(r, call, (struct trip_calls){ .ok = 1 });
 		return;
 	}
-	client_breaker_failure(&process->breaker, &r->trip_settings, now_ms);
+	if (!r->loop->scenario->traits.has_proxies)
+		client_breaker_failure(&process->breaker, &r->trip_settings, now_ms);
 	if (wall_ns(call->admitted_ms) < r->trips[call->agent].trip.breaker.since_ns)
 		return;
 	if (r->settings.strategy != ROW_THRESHOLD &&
@@ -414,8 +426,9 @@ regent_admits(void *rule, struct call *call)
 	call->generation = verdict->generation;
 	call->instance_only = fits && verdict->generation >= METRIC_INSTANCE_GEN_MIN;
 	process->in_flight += admitted;
-	limiter_add_timeout(&limit->limiter, 1000 * r->loop->scenario->timeout_s,
-	    wall_ns(r->loop->now_ms));
+	if (!r->loop->scenario->traits.hides_timeout)
+		limiter_add_timeout(&limit->limiter, 1000 * r->loop->scenario->timeout_s,
+		    wall_ns(r->loop->now_ms));
 	limiter_add_started(&limit->limiter, admitted);
 	limiter_add_rejected(&limit->limiter, !admitted && !call->instance_only);
 	if (admitted) {

@@ -134,13 +134,24 @@ service_pick(const struct service *s, struct call *call, unsigned n_skipped)
 	call->instance = (uint16_t)((s->turn + n_skipped) % MAX(s->replicas.ready, 1));
 }
 
+/* Returns a log-normal factor with the mean 1. */
+static double
+draw_variation(const struct service *s, struct rng *rng)
+{
+	double sigma = s->scenario->traits.variation;
+
+	return sigma == 0 ? 1 : exp(sigma * sim_draw_normal(rng) - sigma * sigma / 2);
+}
+
 bool
 service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *ret_ms)
 {
 	double now = (double)s->now_ms, work = 1 / s->rate, wait;
 	struct instance *at;
 	double latency = LATENCY_MS + LATENCY_JITTER_MS * rng_double(rng);
-	double size = 0.5 + rng_double(rng);
+	double size = 0.5 + rng_double(rng), variation = draw_variation(s, rng);
+	double remote_ms = 1000 * s->scenario->traits.remote_s;
+	double drop_ms = 1000 * s->scenario->traits.drop_s;
 	bool is_affected = call->session < s->endpoint * SIM_SESSIONS &&
 	    (s->bad_process == 0 || s->bad_process == call->process + 1U);
 
@@ -158,6 +169,10 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 		at->free_ms = now;
 		return false;
 	}
+	if (drop_ms != 0 && wait > drop_ms) {
+		*ret_ms = (int64_t)drop_ms;
+		return false;
+	}
 	if (wait > s->scenario->queue_s * 1000) {
 		at->free_ms += s->scenario->refusal * work;
 		at->work_ms += s->scenario->refusal * work;
@@ -171,7 +186,8 @@ service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *re
 	}
 	at->free_ms = now + wait + size * work;
 	at->work_ms += size * work;
-	*ret_ms = (int64_t)(latency + wait + work + (is_affected ? s->slower_ms : 0));
+	remote_ms += is_affected ? s->slower_ms : 0;
+	*ret_ms = (int64_t)(latency + wait + work + variation * remote_ms);
 	return true;
 }
 

@@ -54,10 +54,21 @@ struct sim_edge { /* The calls of one service to another. */
 	double ratio; /* Its mean number of calls for each call of the caller. */
 };
 
+struct sim_traits { /* Traits of the call model that only the harm search and tests set. */
+	double remote_s; /* The mean time for which a call waits for something without a queue. */
+	/* The standard deviation of the logarithm of a call's time outside the queue. At 1, the
+	 * 99th percentile is ten times the median. */
+	double variation;
+	double drop_s; /* The wait after which a proxy drops a call from its queue; 0 = never. */
+	bool has_proxies; /* The callers have no client library, and obey their agent's breaker. */
+	bool hides_timeout; /* The agents do not know the callers' timeout. */
+};
+
 struct sim_scenario {
 	struct str name, about;
 #define SCENARIO_KEY(field, ...) double field;
 #include "decision/sim/scenario.def"
+	struct sim_traits traits;
 	/* Specs of the circuit and the target, or undefined. */
 	struct value circuit, target;
 	struct sim_event events[SIM_SCENARIO_EVENTS_MAX];

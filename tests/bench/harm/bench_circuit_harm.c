@@ -5,7 +5,10 @@
  * Runs the dependencies FIRST to FIRST + COUNT - 1 of SEED under each breaker, and prints one
  * line of JSON for each. With a COUNT of 0, it also prints the seconds of dependency FIRST.
  * Calls count from the start of the fault until RECOVERY_S after its end.
- * --without switches off rules of src/decision/ablation.def. */
+ * --without switches off rules of src/decision/ablation.def.
+ *
+ * Each dependency has one of the kinds of `faults`. Independently of that, a third of them have a
+ * second fault, 40% have calls whose durations vary widely, and 30% are called through proxies. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +35,7 @@ struct dependency {
 	bool names_instances;
 	bool needs_neighbor; /* Each agent has at least two processes. */
 	double blip_s; /* The duration of a brief fault, or 0. */
+	struct sim_traits traits;
 };
 
 static double
@@ -162,6 +166,29 @@ draw_blip(struct dependency *d)
 	d->blip_s = uniform(d, 0.1, 1);
 }
 
+/* A burst whose queue reaches 30% to 200% of the timeout. Half of them recur, like a cron job. */
+static void
+draw_burst(struct dependency *d)
+{
+	double overload = log_uniform(d, 1.5, 8);
+	double burst_s = fmin(uniform(d, 0.3, 2) * d->timeout_s / (overload - 1), FAULT_MIN_S);
+
+	add_key(d, "load", overload / d->utilization);
+	add_duration(d, "pulse", burst_s);
+	add_duration(d, "period", chance(d, 0.5) ? burst_s + uniform(d, 5, 60) : FAULT_MAX_S);
+}
+
+/* Many more calls begin, which are slow but meet no queue, as in an export. */
+static void
+draw_slow_batch(struct dependency *d)
+{
+	double factor = log_uniform(d, 2, 10);
+
+	add_key(d, "load", factor);
+	add_key(d, "capacity", factor);
+	add_duration(d, "added_latency", uniform(d, 0.2, 0.8) * (d->timeout_s - d->latency_s));
+}
+
 static const struct {
 	const char *name;
 	void (*draw)(struct dependency *d);
@@ -178,7 +205,33 @@ static const struct {
 	{ "endpoint", draw_bad_endpoint },
 	{ "process", draw_bad_process },
 	{ "blip", draw_blip },
+	{ "burst", draw_burst },
+	{ "batch", draw_slow_batch },
 };
+
+static void (*const second_faults[])(struct dependency *d) = { draw_surge, draw_lost_capacity,
+	draw_errors, draw_slowness, draw_burst };
+
+/* Adds an event that begins before the fault, or during it, and may end before it or outlast it. */
+static void
+draw_second_fault(struct dependency *d, double from_s, double to_s)
+{
+	double begin_s = floor(chance(d, 0.5) ? uniform(d, 0, from_s) : uniform(d, from_s, to_s));
+	double end_s = ceil(uniform(d, fmax(begin_s + 1, 0.8 * from_s), to_s + RECOVERY_S));
+
+	buf_printf(&d->event, "}, {\"from\": \"%.0fs\", \"to\": \"%.0fs\"", begin_s, end_s);
+	second_faults[rng_below(&d->rng, ARRAY_LEN(second_faults))](d);
+}
+
+/* Half of the proxies drop calls that have waited for a part of the timeout. The configuration of
+ * `regent integrate haproxy` takes two fifths. */
+static void
+draw_proxies(struct dependency *d)
+{
+	d->traits.has_proxies = true;
+	d->traits.hides_timeout = chance(d, 0.5);
+	d->traits.drop_s = chance(d, 0.5) ? uniform(d, 0.1, 0.6) * d->timeout_s : 0;
+}
 
 /* Draws the healthy dependency, and returns the capacity of an instance. */
 static double
@@ -193,13 +246,19 @@ draw_service(struct dependency *d)
 	capacity = MAX(d->load / d->utilization / d->instances, 0.5);
 	/* The network, and the mean response time of an M/M/1 queue. */
 	d->latency_s = 0.05 + 1 / capacity / (1 - d->utilization);
-	d->timeout_s = fmin(fmax(log_uniform(d, 0.3, 15), 4 * d->latency_s), 60);
+	if (chance(d, 0.4)) {
+		d->traits.remote_s = log_uniform(d, 0.02, 0.5);
+		d->traits.variation = uniform(d, 0.3, 1.2);
+		/* The timeout lies above the 99th percentile. */
+		d->latency_s += d->traits.remote_s * (1 + d->traits.variation);
+	}
+	d->timeout_s = fmin(fmax(log_uniform(d, 0.3, 30), 4 * d->latency_s), 60);
 	return capacity;
 }
 
-/* Returns the JSON of one scenario, in `arena`. */
+/* Returns the JSON of one scenario, in `arena`, and the traits that no key of it describes. */
 static const char *
-generate(struct arena *arena, uint64_t seed, uint64_t index)
+generate(struct arena *arena, uint64_t seed, uint64_t index, struct sim_traits *ret_traits)
 {
 	struct dependency d = { 0 };
 	struct buf json = { 0 };
@@ -215,6 +274,11 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	    floor(d.load < 3 ? FAULT_MAX_S : MAX(MIN(to_s, FAULT_CALLS_MAX / d.load), FAULT_MIN_S));
 	if (d.blip_s != 0)
 		to_s = from_s + d.blip_s;
+	/* Beside a faulty process, the others are healthy, and have a client library. */
+	if (!d.needs_neighbor && !d.is_dead && chance(&d, 0.4))
+		draw_second_fault(&d, from_s, to_s);
+	if (!d.needs_neighbor && chance(&d, 0.3))
+		draw_proxies(&d);
 	buf_printf(&json,
 	    "{\"about\": \"%s\", \"load\": %.4g, \"instances\": %u, \"agents\": %u, \"capacity\": "
 	    "%.4g, \"timeout\": \"%s\", \"slow_call_duration\": \"5s\", \"anonymous\": 1, ",
@@ -227,7 +291,8 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	buf_printf(&json, "\"retry_rejected\": %d, ", chance(&d, 0.5));
 	buf_printf(&json, "\"skew\": %d, ", chance(&d, 0.3));
 	buf_printf(&json, "\"processes\": %d, ",
-	    (int)log_uniform(&d, 1 + d.needs_neighbor, PROCESSES_MAX + 1));
+	    d.traits.has_proxies ? 1 :
+				   (int)log_uniform(&d, 1 + d.needs_neighbor, PROCESSES_MAX + 1));
 	buf_printf(&json,
 	    "\"circuit\": {%s}, \"from\": \"%.0fs\", \"to\": \"%.0fs\", \"duration\": \"%.0fs\", "
 	    "\"events\": [{\"from\": \"%.0fs\", \"to\": \"%.0fms\"%s}]}",
@@ -237,6 +302,7 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	ret = arena_printf(arena, "%s", buf_cstr(&json));
 	buf_fini(&json);
 	buf_fini(&d.event);
+	*ret_traits = d.traits;
 	return ret;
 }
 
@@ -281,16 +347,27 @@ on_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *note)
 		    (long long)at_s, s->calls, s->sent, s->good, s->failed, s->slowest_ms, note);
 }
 
+static void
+print_traits(const struct sim_traits *t)
+{
+	printf("\"traits\": {\"remote_s\": %.3g, \"variation\": %.2g, \"drop_s\": %.3g, "
+	       "\"has_proxies\": %d, \"hides_timeout\": %d}, ",
+	    t->remote_s, t->variation, t->drop_s, t->has_proxies, t->hides_timeout);
+}
+
 static enum err
-try_dependency(struct arena *arena, const char *json, char **breakers, bool is_verbose,
+try_dependency(struct arena *arena, uint64_t seed, uint64_t index, char **breakers, bool is_verbose,
     struct diag *diag)
 {
+	struct sim_traits traits;
+	const char *json = generate(arena, seed, index, &traits);
 	struct sim_scenario scenario;
 	struct value value;
 	enum err e = value_from_json(arena, str_from_c(json), &json_limits_default, &value, diag);
 
 	if (e == OK)
 		e = sim_scenario_read(arena, value, &scenario, diag);
+	scenario.traits = traits;
 	for (printf("{"); e == OK && *breakers != NULL; breakers++) {
 		struct run run = { .scenario = &scenario, .is_verbose = is_verbose };
 		const struct sim_run_options options = { .seed = 1,
@@ -313,6 +390,7 @@ try_dependency(struct arena *arena, const char *json, char **breakers, bool is_v
 		printf("]}, ");
 	}
 	switches_print_acted();
+	print_traits(&traits);
 	printf("\"scenario\": %s}\n", json);
 	return e;
 }
@@ -334,8 +412,7 @@ main(int argc, char **argv)
 	for (uint64_t i = 0; e == OK && i < MAX(count, (uint64_t)1); i++) {
 		struct arena *arena = arena_new();
 
-		e = try_dependency(arena, generate(arena, seed, first + i), argv + 4, count == 0,
-		    &diag);
+		e = try_dependency(arena, seed, first + i, argv + 4, count == 0, &diag);
 		arena_free(arena);
 	}
 	if (e != OK)
