@@ -9,8 +9,7 @@
  * 2. A limit that lowers the goodput, but not the latency, is raised again.
  * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due.
  * 4. While no call fails, only answers that take over a third of a stated timeout start one.
- * 5. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls,
- *    and even if the calls are so slow that most of them time out.
+ * 5. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls.
  * 6. Calls that a queue drops keep no limit, unless they took half of a stated timeout. */
 #include "decision/breaker/limiter.h"
 
@@ -34,14 +33,6 @@ enum {
 	DRAIN_TIMEOUTS = 5,
 	/* Retries and probes can double that queue. Only a longer silence is an outage. */
 	SILENT_TIMEOUTS = 2 * DRAIN_TIMEOUTS,
-	/* A call that succeeds met less than a timeout of queued work. Under a limit, that is
-	 * gone within this many timeouts. */
-	SLOW_TIMEOUTS = 2,
-	/* If 70% of the calls time out, this many follow a success once in 90,000 times. */
-	SLOW_FAILURES = 32,
-	/* A limit that admits more than one in this many of the usual calls costs too little to
-	 * risk an overload: many agents with one call each also keep a queue from draining. */
-	SLOW_COST = 6,
 	ROUND_MIN_MS = 200, /* Just below the clients' report interval. */
 	ROUND_CALLS = 8, /* Their mean has an error of 35%. With fewer, a round lasts a second. */
 	/* Time in which the limits of several agents converge to equal shares: four slow rounds,
@@ -199,15 +190,8 @@ limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, in
 	if (!ok && is_timeout(l, duration_ms))
 		l->timeout_ms = duration_ms;
 	/* Calls from before the limit say nothing about it. */
-	if (l->limit == 0 || duration_ms > 1000 * seconds(l->since_ns, now_ns))
-		return;
-	add_ended(l, &l->round, (double)n, ok, duration_ms);
-	if (ok && !is_delayed(l, duration_ms))
-		l->slow = (struct limiter_calls){ 0 };
-	else if (l->slow.since_ns != 0)
-		add_ended(l, &l->slow, (double)n, ok, duration_ms);
-	else if (ok)
-		l->slow.since_ns = now_ns;
+	if (l->limit != 0 && duration_ms <= 1000 * seconds(l->since_ns, now_ns))
+		add_ended(l, &l->round, (double)n, ok, duration_ms);
 }
 
 void
@@ -402,14 +386,6 @@ is_collapse(const struct limiter *l)
 	return rule_acts(CONTROL_RULE_DOUBLED_DEMAND, has_doubled(l, normal_goodput(l)));
 }
 
-/* Some slow calls succeed, but none behind a queue that outlasts the timeout. */
-static bool
-is_total_collapse(const struct limiter *l)
-{
-	return rule_acts(CONTROL_RULE_TOTAL_COLLAPSE,
-	    l->silent.failed >= SLOW_FAILURES && is_collapse(l));
-}
-
 static void
 begin_queue(struct limiter *l)
 {
@@ -478,7 +454,6 @@ restart_limit(struct limiter *l)
 	l->round = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
 	l->steady_ms = l->delayed_s = l->dropped_ms = 0;
 	l->increases = 0;
-	l->slow = (struct limiter_calls){ 0 };
 }
 
 static void
@@ -486,7 +461,6 @@ begin_limit(struct limiter *l)
 {
 	l->queued_goodput = queued_goodput(l);
 	l->normal_ms = l->base_ms;
-	l->was_slow = l->phase == LIMITER_SLOW;
 	restart_limit(l);
 }
 
@@ -649,26 +623,6 @@ is_idle(const struct limiter *l)
 	    rule_acts(CONTROL_RULE_NO_OUTCOMES, age_s(l, l->ended_ns) >= IDLE_S + call_s);
 }
 
-/* Returns true if calls at the usual demand still time out when a queue would have
- * drained. If the timeouts then return in full, the next limit stays. */
-static bool
-is_only_slow(const struct limiter *l)
-{
-	double normal = normal_goodput(l);
-	bool are_calls_late = l->slow.timeouts > l->slow.ok / 4 &&
-	    is_near_timeout(l, l->latency_ms);
-	bool had_time_to_drain = 1000 * age_s(l, l->slow.since_ns) >= SLOW_TIMEOUTS * l->timeout_ms;
-	bool is_demand_usual = l->demand < normal + 3 * sqrt(normal);
-	bool is_limit_cheap = normal * l->timeout_ms / 1000 < SLOW_COST * limiter_get(l);
-
-	if (!are_calls_late || !had_time_to_drain || !is_demand_usual)
-		return false;
-	if (rule_acts(CONTROL_RULE_SECOND_LIMIT, l->was_slow) ||
-	    rule_acts(CONTROL_RULE_CHEAP_LIMIT, is_limit_cheap))
-		return false;
-	return rule_acts(CONTROL_RULE_SLOW_DEPENDENCY, true);
-}
-
 static void
 adjust_limit(struct limiter *l, bool is_open)
 {
@@ -746,11 +700,10 @@ static const struct transition {
 	void (*action)(struct limiter *l); /* May be NULL. */
 } transitions[] = {
 	{ IN(NORMAL), LIMITER_QUEUED, is_batch_delayed, begin_queue },
-	{ IN(QUEUED) | IN(SLOW), LIMITER_NORMAL, is_fast_again, end_queue },
-	{ IN(QUEUED) | IN(SLOW), LIMITER_DRAINING, is_surge, begin_limit },
+	{ IN(QUEUED), LIMITER_NORMAL, is_fast_again, end_queue },
+	{ IN(QUEUED), LIMITER_DRAINING, is_surge, begin_limit },
 	{ IN(QUEUED), LIMITER_DRAINING, is_collapse, begin_limit },
-	{ IN(SLOW), LIMITER_DRAINING, is_total_collapse, begin_limit },
-	{ IN(QUEUED) | IN(SLOW), LIMITER_NORMAL, has_delay_lasted, accept_delay },
+	{ IN(QUEUED), LIMITER_NORMAL, has_delay_lasted, accept_delay },
 	{ IN(OBSERVING) | IN(DRAINING) | IN(REGULATING), LIMITER_NORMAL, is_idle, end_limit },
 	{ IN(DRAINING) | IN(REGULATING), LIMITER_OBSERVING, is_forbidden, NULL },
 	{ IN(OBSERVING), LIMITER_NORMAL, is_fast_again, end_limit },
@@ -758,7 +711,6 @@ static const struct transition {
 	{ IN(DRAINING), LIMITER_NORMAL, was_false_alarm, end_limit },
 	{ IN(DRAINING), LIMITER_QUEUED, were_only_drops, end_limit },
 	{ IN(DRAINING), LIMITER_REGULATING, has_drained, NULL },
-	{ IN(REGULATING), LIMITER_SLOW, is_only_slow, end_limit },
 	{ IN(REGULATING), LIMITER_NORMAL, do_calls_fit, end_limit },
 };
 

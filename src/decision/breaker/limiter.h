@@ -9,16 +9,12 @@
  *             successes               calls fail,               calls under the
  *            are delayed             or soon will                limit succeed
  *   NORMAL <-------------> QUEUED ----------------> DRAINING ------------------> REGULATING
- *      ^                                             |    ^                        |  |  |
- *      |                                             |    | it may be enforced,    |  |  |
- *      |                                             |    v or not                 |  |  |
- *      |                                             |  OBSERVING <----------------'  |  |
- *      |       the limit is not needed any more      |    |                           |  |
- *      +---------------------------------------------+----+---------------------------'  |
- *      |                                                                                 |
- *      '--------------------------------- SLOW <-----------------------------------------'
- *          successes are fast again         |          the limit does not remove the delay
- *                                           '--> DRAINING, if calls stop succeeding
+ *      ^                                             |    ^                        |  |
+ *      |                                             |    | it may be enforced,    |  |
+ *      |                                             |    v or not                 |  |
+ *      |                                             |  OBSERVING <----------------'  |
+ *      |       the limit is not needed any more      |    |                           |
+ *      '---------------------------------------------+----+---------------------------'
  *
  * DRAINING returns to QUEUED if the dependency turns out to drop waiting calls itself.
  *
@@ -30,7 +26,6 @@
 enum limiter_phase {
 	LIMITER_NORMAL, /* It learns the base latency and the normal goodput. */
 	LIMITER_QUEUED, /* It measures the capacity, at which a dependency with a queue works. */
-	LIMITER_SLOW, /* The same, but a limit was tried, and the delay is the dependency's own. */
 	LIMITER_OBSERVING, /* It counts the calls that a limit would reject. */
 	LIMITER_DRAINING, /* There is a limit, and the calls from before it are still queued. */
 	LIMITER_REGULATING, /* The limit follows the latency. */
@@ -72,13 +67,11 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	double dropped_ms; /* The wait of the last call that this queue dropped, or 0. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
-	bool was_slow; /* It began in the phase SLOW, and does not return there. */
 	bool is_forbidden; /* The answer of `may_enforce` at `asked_ns`. */
 	int64_t asked_ns;
 	int64_t ended_ns; /* Time of the last outcome, or at which none was due. */
 	double queued_goodput; /* The capacity that was measured before it. */
 	double excess; /* Calls of the last batch above that capacity, while OBSERVING. */
-	struct limiter_calls slow; /* Its calls since the first of a run of delayed successes. */
 	double capacity; /* The best goodput under it, in calls per second. */
 	unsigned increases; /* Consecutive rounds without a queue. */
 	struct limiter_calls round; /* Calls since the last adjustment. */

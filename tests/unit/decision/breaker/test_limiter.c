@@ -349,12 +349,11 @@ struct queueless { /* A dependency on which no call delays another. */
 	unsigned burst;
 	double call_ms, spread; /* A call takes `call_ms`, plus or minus that share. */
 	double hangs; /* Share of the calls. */
-	int limited_ms; /* The result: for how long there was a limit. */
 };
 
 /* Returns the time of the last rejection in milliseconds, or 0. */
 static int
-run_queueless(struct limiter *limiter, struct queueless *d, struct rng *rng, int64_t from_ns)
+run_queueless(struct limiter *limiter, const struct queueless *d, struct rng *rng, int64_t from_ns)
 {
 	static struct {
 		int end_ms;
@@ -376,7 +375,6 @@ run_queueless(struct limiter *limiter, struct queueless *d, struct rng *rng, int
 		}
 		if (ms % 250 == 0)
 			limiter_commit(limiter, false, now_ns);
-		d->limited_ms += limiter_get(limiter) != 0 ? STEP_MS : 0;
 		for (unsigned i = 0; is_burst && i < d->burst; i++) {
 			if (limiter_get(limiter) != 0 && n >= limiter_get(limiter)) {
 				limiter_add_rejected(limiter, 1);
@@ -422,29 +420,6 @@ TEST(limit_without_a_queue_ends_soon)
 		if (last_ms > 1000 * (!was_overloaded ? 0 : is_slower ? 90 : 20))
 			fail_msg("seed %d: calls are rejected until %d ms", (int)seed, last_ms);
 	}
-}
-
-/* The demand stays the same, but calls become so slow that 30% to 70% of them time out. */
-TEST(limit_on_slow_calls_without_a_queue_ends_soon)
-{
-	int total_ms = 0;
-
-	for (uint64_t seed = 0; seed < 100; seed++) {
-		struct queueless d = { .burst = 1, .call_ms = 50 };
-		struct limiter limiter = { 0 };
-		struct rng rng;
-
-		rng_seed(&rng, seed);
-		d.rate = 10 * pow(8, rng_double(&rng));
-		assert_int_equal(run_queueless(&limiter, &d, &rng, NS_PER_S), 0);
-		d.call_ms = TIMEOUT_MS * (0.85 + 0.35 * rng_double(&rng));
-		d.spread = 0.42 + 0.1 * rng_double(&rng);
-		run_queueless(&limiter, &d, &rng, NS_PER_S + RUN_MS * NS_PER_MS);
-		if (d.limited_ms > 30000)
-			fail_msg("seed %d: the limit lasts %d ms", (int)seed, d.limited_ms);
-		total_ms += d.limited_ms;
-	}
-	assert_in_range(total_ms / 100, 0, 6000);
 }
 
 enum { ONSET_MS = 10000, END_MS = 40000, CALLS_MAX = 20000, PROCESSES_MAX = 50 };

@@ -277,54 +277,6 @@ TEST(limit_ends_although_an_unsteady_delay_stays)
 	assert_rule_prevents(CONTROL_RULE_UNYIELDING_DELAY, does_limit_stay_without_a_queue);
 }
 
-/* For `ms`, the demand is as usual, and half of the calls time out, whatever the limit. */
-static void
-stay_slow(struct agent *a, int ms)
-{
-	for (; ms > 0; ms -= REPORT_MS) {
-		limiter_add_rejected(&a->limiter, 8);
-		add_calls(a, 1, false, TIMEOUT_MS);
-		report(a, 1, true, 0.9 * TIMEOUT_MS);
-	}
-}
-
-/* Returns an agent that has ended its limit, because the calls seemed to be merely slow. They were
- * waiting in a queue, however, so that all of them have timed out since. */
-static struct agent
-collapsed_agent(void)
-{
-	struct agent a = limited_agent();
-
-	stay_slow(&a, 4000);
-	assert_int_equal(a.limiter.phase, LIMITER_SLOW);
-	for (int i = 0; i < 10; i++)
-		report(&a, 10, false, TIMEOUT_MS);
-	return a;
-}
-
-static bool
-is_collapse_missed(void)
-{
-	struct agent a = collapsed_agent();
-
-	return limiter_get(&a.limiter) == 0;
-}
-
-static bool
-is_mistake_repeated(void)
-{
-	struct agent a = collapsed_agent();
-
-	stay_slow(&a, 4000);
-	return limiter_get(&a.limiter) == 0;
-}
-
-TEST(limit_that_ended_by_mistake_returns_and_stays)
-{
-	assert_rule_prevents(CONTROL_RULE_TOTAL_COLLAPSE, is_collapse_missed);
-	assert_rule_prevents(CONTROL_RULE_SECOND_LIMIT, is_mistake_repeated);
-}
-
 /* A fifth of the calls fail at once, and the others suddenly take seconds. Until they end, the
  * agent's breaker sees only failures, and would reject all calls of its proxies. */
 static bool
