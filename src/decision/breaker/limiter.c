@@ -4,7 +4,8 @@
  * the minimum latency as the base (varying calls then look like a queue); a limit from the
  * controllers (their three seconds of delay queue six seconds of work at threefold load).
  *
- * Invariants (tests/unit/decision/breaker/test_limiter.c):
+ * Invariants. INVARIANT() asserts 1 to 4. The others describe whole runs, which
+ * tests/unit/decision/breaker/test_limiter.c plays.
  * 1. Errors, timeouts or a constant latency alone never start a limit.
  * 2. A limit that lowers the goodput, but not the latency, is raised again.
  * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due.
@@ -15,6 +16,7 @@
 
 #include <math.h>
 
+#include "base/invariant.h"
 #include "decision/ablation.h"
 
 enum {
@@ -459,6 +461,11 @@ restart_limit(struct limiter *l)
 static void
 begin_limit(struct limiter *l)
 {
+	/* Invariant 1: successes were delayed, beside a known base. */
+	INVARIANT(l->base_ms > 0);
+	INVARIANT(l->onset.delayed > 0);
+	/* Invariant 4. */
+	INVARIANT(l->failing > 0 || (l->deadline_ms > 0 && l->latency_ms > l->deadline_ms / 3));
 	l->queued_goodput = queued_goodput(l);
 	l->normal_ms = l->base_ms;
 	restart_limit(l);
@@ -559,6 +566,7 @@ end_round(struct limiter *l)
 	const struct limiter_calls *r = &l->round;
 	double elapsed_s = age_s(l, r->since_ns), ended = r->ok + r->failed;
 	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
+	double previous = l->limit;
 	bool costs_goodput, may_rebase;
 
 	measure_latency(l);
@@ -579,6 +587,9 @@ end_round(struct limiter *l)
 	if (rule_acts(CONTROL_RULE_FALLING_BASE, l->latency_ms < l->base_ms / DELAY_FACTOR))
 		l->base_ms += (l->latency_ms - l->base_ms) * r->ok / (r->ok + BASE_MEMORY_CALLS);
 	l->limit = MIN(MAX(l->limit, 1), LIMIT_MAX);
+	/* Invariant 2. */
+	INVARIANT(l->limit >= previous ||
+	    !rule_acts(CONTROL_RULE_LOST_GOODPUT, may_rebase && costs_goodput));
 	l->fitting.ok += r->ok;
 	if (!fits || is_delayed(l, l->latency_ms))
 		l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
@@ -611,16 +622,22 @@ were_only_drops(const struct limiter *l)
 	    is_queue_bounded(l) && l->timeout_ms < slowest_ms(l, l->now_ns));
 }
 
-/* Returns true if the limit rejects nothing, or gets no outcomes to follow. At LIMIT_MAX, the
- * rejections have another cause, such as an ejected instance or `max_concurrency`. */
+/* Returns true if the limit rejects nothing, or gets no outcomes to follow. */
 static bool
-is_idle(const struct limiter *l)
+is_unused(const struct limiter *l)
 {
 	double call_s = MAX(l->timeout_ms, l->latency_ms) / 1000;
 
 	return rule_acts(CONTROL_RULE_NO_REJECTIONS, age_s(l, l->rejected_ns) >= IDLE_S) ||
-	    rule_acts(CONTROL_RULE_OTHER_REJECTIONS, l->limit >= LIMIT_MAX) ||
 	    rule_acts(CONTROL_RULE_NO_OUTCOMES, age_s(l, l->ended_ns) >= IDLE_S + call_s);
+}
+
+/* Returns true if the limit is unused or at LIMIT_MAX. At that maximum, the rejections have another
+ * cause, such as an ejected instance or `max_concurrency`. */
+static bool
+is_idle(const struct limiter *l)
+{
+	return is_unused(l) || rule_acts(CONTROL_RULE_OTHER_REJECTIONS, l->limit >= LIMIT_MAX);
 }
 
 static void
@@ -730,6 +747,19 @@ change_phase(struct limiter *l)
 	}
 }
 
+static void
+check_invariants(const struct limiter *l)
+{
+	bool has_limit = l->phase != LIMITER_NORMAL && l->phase != LIMITER_QUEUED;
+
+	INVARIANT(isfinite(l->base_ms));
+	INVARIANT(isfinite(l->latency_ms));
+	INVARIANT(has_limit == (l->limit != 0));
+	INVARIANT(!has_limit || (l->limit >= 1 && l->limit <= LIMIT_MAX));
+	/* Invariant 3. */
+	INVARIANT(!has_limit || !is_unused(l));
+}
+
 void
 limiter_commit(struct limiter *l, bool is_open, int64_t now_ns)
 {
@@ -754,6 +784,7 @@ limiter_commit(struct limiter *l, bool is_open, int64_t now_ns)
 	else
 		adjust_limit(l, is_open);
 	change_phase(l);
+	check_invariants(l);
 	l->batch = (struct limiter_calls){ .since_ns = now_ns };
 }
 
