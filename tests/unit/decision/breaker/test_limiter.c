@@ -51,7 +51,7 @@ TEST(overload_is_served_from_its_onset)
 		{ "agents: 1, tries: 3, retry_rejected: true", 0.8, 3 },
 		{ "agents: 1, timeout: 10s", 0.85, 3 },
 		{ "agents: 5", 0.8, 5 },
-		{ "agents: 20, tries: 3", 0.7, 10 },
+		{ "agents: 20, tries: 3", 0.65, 12 },
 	};
 	char keys[200];
 

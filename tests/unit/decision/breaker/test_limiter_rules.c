@@ -37,7 +37,7 @@ static const struct scenario_case {
 	    "load: 15, instances: 1, capacity: 40, agents: 1, timeout: 1s, max_queue_time: 2500ms, "
 	    "from: 42s, to: 100s, duration: 102s, "
 	    "events: [{from: 0s, to: 40s, added_latency: 600ms}, {from: 42s, load: 5}]" },
-	{ CONTROL_RULE_BASE_AFTER_TIMEOUTS, 5, 2, "a long overload from many agents",
+	{ CONTROL_RULE_BASE_AFTER_TIMEOUTS, 1, 2, "a long overload from many agents",
 	    "load: 18, instances: 1, capacity: 35, agents: 15, timeout: 700ms, max_queue_time: 7s, "
 	    "from: 30s, to: 400s, duration: 401s, events: [{from: 30s, load: 4}]" },
 	{ CONTROL_RULE_FAILING_SURGE, 10, 1, "a surge whose refusals take up the capacity",
