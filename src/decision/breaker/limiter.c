@@ -27,14 +27,12 @@ enum {
 	/* Fewer delayed or failed calls in a row are ordinary variation. With exponential
 	 * durations 22% are delayed, so that eight follow each other once in 200,000 calls. */
 	CHANCE_CALLS = 8,
-	/* A delay that lasts this long is the new base: without a limit it has cost no calls, and
-	 * with one it has not yielded. It exceeds the usual timeouts of up to 30 s twice. */
+	/* A delay that has cost no calls for this long is the new base. It exceeds the usual
+	 * timeouts of up to 30 s twice. */
 	QUEUE_MAX_S = 60,
-	/* At N times the capacity, N timeouts of work are queued when the first call times
-	 * out. The dependency gets this many to answer again. */
-	DRAIN_TIMEOUTS = 5,
-	/* Retries and probes can double that queue. Only a longer silence is an outage. */
-	SILENT_TIMEOUTS = 2 * DRAIN_TIMEOUTS,
+	/* At five times the capacity, five timeouts of work are queued when the first call times
+	 * out. Retries and probes can double that queue. Only a longer silence is an outage. */
+	SILENT_TIMEOUTS = 10,
 	ROUND_MIN_MS = 200, /* Just below the clients' report interval. */
 	ROUND_CALLS = 8, /* Their mean has an error of 35%. With fewer, a round lasts a second. */
 	/* Time in which the limits of several agents converge to equal shares: four slow rounds,
@@ -303,15 +301,6 @@ has_doubled(const struct limiter *l, double goodput)
 	return l->demand >= 2 * goodput + 3 * sqrt(goodput);
 }
 
-/* Returns true if the demand is significantly below half of `goodput`. The queue then drains at
- * least half as fast as with a limit. Far less than the normal goodput means that the callers
- * report only outcomes, so that the demand is unknown. */
-static bool
-has_subsided(const struct limiter *l, double goodput)
-{
-	return l->demand + 3 * sqrt(goodput / 2) < goodput / 2 && l->demand > normal_goodput(l) / 2;
-}
-
 /* Returns true if the answers take a third of the stated timeout, and the queue has grown by
  * more than the dependency serves in the rest of it. At threefold load, both happen together.
  * The queue of a pool of workers does not grow, however long it is. */
@@ -381,11 +370,7 @@ is_collapse(const struct limiter *l)
 	/* While an endpoint hangs, it takes a run of delayed successes, and a nearly late one. */
 	if (rule_acts(CONTROL_RULE_RECENT_HANG, do_calls_hang(l) && !is_queue_evident))
 		return false;
-	if (queue_explains(l, l->timeout_ms, l->now_ns) &&
-	    !rule_acts(CONTROL_RULE_DRAINING_QUEUE, has_subsided(l, queued_goodput(l))))
-		return rule_acts(CONTROL_RULE_COLLAPSE, true);
-	/* An agent with few calls may get only an early answer before the others time out. */
-	return rule_acts(CONTROL_RULE_DOUBLED_DEMAND, has_doubled(l, normal_goodput(l)));
+	return rule_acts(CONTROL_RULE_COLLAPSE, queue_explains(l, l->timeout_ms, l->now_ns));
 }
 
 static void
@@ -395,16 +380,10 @@ begin_queue(struct limiter *l)
 	l->dropped_ms = 0;
 }
 
-/* A few delayed successes were ordinary variation, which is part of the base. */
+/* The delayed successes do not become part of the base. */
 static void
 end_queue(struct limiter *l)
 {
-	if (rule_acts(CONTROL_RULE_ORDINARY_VARIATION,
-		l->onset.ok + l->calls.delayed < CHANCE_CALLS ||
-		    l->calls.delayed < MOST * l->calls.ok)) {
-		learn(l, &l->onset);
-		learn(l, &l->calls);
-	}
 	l->learned_ns = l->now_ns;
 }
 
@@ -454,7 +433,7 @@ restart_limit(struct limiter *l)
 	l->capacity = MAX(l->queued_goodput, normal_goodput(l));
 	l->since_ns = l->rejected_ns = l->ended_ns = l->now_ns;
 	l->round = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
-	l->steady_ms = l->delayed_s = l->dropped_ms = 0;
+	l->steady_ms = l->dropped_ms = 0;
 	l->increases = 0;
 }
 
@@ -510,12 +489,14 @@ static void
 rebase(struct limiter *l)
 {
 	double call_s = (l->round.ok_ms + l->round.failed_ms) / l->round.ok / 1000;
+	double raised = MIN(MAX(l->capacity * call_s, l->limit), 2 * l->limit);
 
+	INVARIANT(raised >= l->limit); /* Invariant 2. */
 	l->base_ms = l->latency_ms;
-	l->limit = MIN(MAX(l->capacity * call_s, l->limit), 2 * l->limit);
+	l->limit = raised;
 	if (l->steady_s != 0)
 		l->capacity = l->steady_ok / l->steady_s;
-	l->steady_ms = l->delayed_s = 0;
+	l->steady_ms = 0;
 }
 
 /* Moves the limit half of the way to the one at which calls meet a short queue. Without a
@@ -566,8 +547,7 @@ end_round(struct limiter *l)
 	const struct limiter_calls *r = &l->round;
 	double elapsed_s = age_s(l, r->since_ns), ended = r->ok + r->failed;
 	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
-	double previous = l->limit;
-	bool costs_goodput, may_rebase;
+	bool costs_goodput;
 
 	measure_latency(l);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
@@ -575,39 +555,27 @@ end_round(struct limiter *l)
 	if (rule_acts(CONTROL_RULE_BASE_AFTER_TIMEOUTS,
 		l->base_ms > l->normal_ms && has_queue_timeouts(l)))
 		l->base_ms = l->normal_ms;
-	l->delayed_s = is_delayed(l, l->latency_ms) ? l->delayed_s + elapsed_s : 0;
 	costs_goodput = only_costs_goodput(l, elapsed_s);
-	may_rebase = !fits && l->latency_ms > l->base_ms;
-	if (rule_acts(CONTROL_RULE_LOST_GOODPUT, may_rebase && costs_goodput) ||
-	    rule_acts(CONTROL_RULE_UNYIELDING_DELAY, may_rebase && l->delayed_s >= QUEUE_MAX_S))
+	if (rule_acts(CONTROL_RULE_LOST_GOODPUT,
+		costs_goodput && !fits && l->latency_ms > l->base_ms))
 		rebase(l);
 	else
 		follow_latency(l, elapsed_s);
-	/* The base was measured with a queue, or while the dependency was slower. */
-	if (rule_acts(CONTROL_RULE_FALLING_BASE, l->latency_ms < l->base_ms / DELAY_FACTOR))
-		l->base_ms += (l->latency_ms - l->base_ms) * r->ok / (r->ok + BASE_MEMORY_CALLS);
 	l->limit = MIN(MAX(l->limit, 1), LIMIT_MAX);
-	/* Invariant 2. */
-	INVARIANT(l->limit >= previous ||
-	    !rule_acts(CONTROL_RULE_LOST_GOODPUT, may_rebase && costs_goodput));
 	l->fitting.ok += r->ok;
 	if (!fits || is_delayed(l, l->latency_ms))
 		l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
 	l->round = (struct limiter_calls){ .since_ns = l->now_ns };
 }
 
-/* Returns true if the calls from before the limit show that it is not needed: the surge ends
- * before any times out, or they succeed much faster than the supposed capacity allows, as a
- * batch of slow calls does. */
+/* Returns true if the calls from before the limit succeed much faster than the supposed capacity
+ * allows, as a batch of slow calls does. */
 static bool
 was_false_alarm(const struct limiter *l)
 {
 	/* Access logs deliver a second of outcomes at once. */
 	double possible = l->queued_goodput * MAX(age_s(l, l->since_ns), 1);
 
-	if (rule_acts(CONTROL_RULE_BRIEF_SURGE,
-		l->calls.timeouts == 0 && has_subsided(l, l->queued_goodput)))
-		return true;
 	/* A surge has twice the demand, so the threshold lies between the two cases. */
 	return rule_acts(CONTROL_RULE_SLOW_BATCH,
 	    l->calls.ok > 1.5 * possible + 3 * sqrt(possible));
@@ -645,7 +613,6 @@ adjust_limit(struct limiter *l, bool is_open)
 {
 	struct limiter_calls *r = &l->round;
 	double round_ms = 1000 * age_s(l, r->since_ns);
-	bool only_times_out = r->ok == 0 && r->timeouts != 0;
 
 	if (l->batch.rejected != 0)
 		l->rejected_ns = l->now_ns;
@@ -658,10 +625,6 @@ adjust_limit(struct limiter *l, bool is_open)
 	} else if (r->ok != 0 &&
 	    round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS, r->ok_ms / r->ok)) {
 		end_round(l);
-	} else if (rule_acts(CONTROL_RULE_HALVED_LIMIT,
-		       only_times_out && 2 * round_ms >= DRAIN_TIMEOUTS * l->timeout_ms)) {
-		l->limit = MAX(l->limit / 2, 1);
-		*r = (struct limiter_calls){ .since_ns = l->now_ns };
 	}
 }
 
@@ -756,6 +719,7 @@ check_invariants(const struct limiter *l)
 	INVARIANT(isfinite(l->latency_ms));
 	INVARIANT(has_limit == (l->limit != 0));
 	INVARIANT(!has_limit || (l->limit >= 1 && l->limit <= LIMIT_MAX));
+	INVARIANT(!has_limit || l->base_ms >= l->normal_ms);
 	/* Invariant 3. */
 	INVARIANT(!has_limit || !is_unused(l));
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs bench_circuit_harm on all cores, and prints `NAME VALUE` lines. Each dependency whose
-callers Regent harms is listed on standard error, with its scenario for `regent policy simulate`."""
+callers Regent harms is listed on standard error, with its scenario and its traits.
+`bench_circuit_harm SEED INDEX 0 regent` prints the seconds of one."""
 import argparse
 import json
 import math
@@ -90,7 +91,7 @@ def main():
         if "regent" in result and is_large(result) and loss(result, "regent") > MAX_LOSS:
             print(
                 f"dependency {index} loses {loss(result, 'regent'):.1f} points: "
-                f"{json.dumps(result['scenario'])}",
+                f"{json.dumps(result['scenario'])} {json.dumps(result['traits'])}",
                 file=sys.stderr,
             )
     for name, value in summarize(results, options.breakers).items():

@@ -1,11 +1,8 @@
 /* Cases that show why a rule of the concurrency limiter exists, where the harm search cannot.
  *
- * That search has one fault in each run, and no short bursts. Its calls take nearly the same time,
- * and all come from client libraries. It also reaches some rules too rarely to measure them. Each
- * case here runs with and without its rule. */
+ * That search reaches some rules too rarely to measure them, and has no cached answers. Each case
+ * here runs with and without its rule. */
 #include "unit/decision/sim/fixture.h"
-
-#include <math.h>
 
 #include "decision/ablation.h"
 #include "decision/breaker/limiter.h"
@@ -33,10 +30,6 @@ static const struct scenario_case {
 	    "load: 25, instances: 2, capacity: 16, agents: 1, timeout: 4s, max_queue_time: 2m, "
 	    "from: 120s, to: 170s, duration: 175s, "
 	    "events: [{from: 30s, added_latency: 2s}, {from: 120s, load: 2.5}]" },
-	{ CONTROL_RULE_FALLING_BASE, 10, 1, "a surge, just after the dependency became faster",
-	    "load: 15, instances: 1, capacity: 40, agents: 1, timeout: 1s, max_queue_time: 2500ms, "
-	    "from: 42s, to: 100s, duration: 102s, "
-	    "events: [{from: 0s, to: 40s, added_latency: 600ms}, {from: 42s, load: 5}]" },
 	{ CONTROL_RULE_BASE_AFTER_TIMEOUTS, 1, 2, "a long overload from many agents",
 	    "load: 18, instances: 1, capacity: 35, agents: 15, timeout: 700ms, max_queue_time: 7s, "
 	    "from: 30s, to: 400s, duration: 401s, events: [{from: 30s, load: 4}]" },
@@ -48,12 +41,6 @@ static const struct scenario_case {
 	    "load: 20, instances: 3, capacity: 11, agents: 1, timeout: 15s, max_queue_time: 10m, "
 	    "from: 30s, to: 60s, duration: 76s, "
 	    "events: [{from: 0s, fails: 0.23}, {from: 30s, job_workers: 80, job_calls: 340}]" },
-	{ CONTROL_RULE_BRIEF_SURGE, 5, 1, "a burst whose queue the callers can just outwait",
-	    "load: 30, instances: 1, capacity: 150, agents: 1, timeout: 30s, max_queue_time: 10m, "
-	    "from: 30s, to: 90s, duration: 121s, events: [{from: 30s, to: 50s, load: 13}]" },
-	{ CONTROL_RULE_DRAINING_QUEUE, 0.5, 1, "a burst whose queue causes timeouts after its end",
-	    "load: 30, instances: 1, capacity: 150, agents: 1, timeout: 30s, max_queue_time: 10m, "
-	    "from: 30s, to: 120s, duration: 151s, events: [{from: 30s, to: 54s, load: 13}]" },
 	{ CONTROL_RULE_BASE_AFTER_LIMIT, 5, 2, "an overload from agents with few calls and retries",
 	    "load: 2, instances: 1, capacity: 3.6, agents: 9, timeout: 7500ms, max_queue_time: 8m, "
 	    "tries: 3, from: 300s, to: 1200s, duration: 1208s, events: [{from: 300s, load: 3.5}]" },
@@ -158,25 +145,6 @@ assert_rule_prevents(enum control_rule rule, bool (*has_harm)(void))
 	assert_false(has_harm());
 }
 
-/* A limit starts at goodput times the base, so a base that omits the slow calls wastes capacity.
- * The durations are exponential, with a mean of 400 ms. */
-static bool
-is_base_too_low(void)
-{
-	struct agent a = { .now_ns = NS_PER_S };
-	struct rng rng;
-
-	rng_seed(&rng, 1);
-	for (int i = 0; i < 3000; i++)
-		report(&a, 1, true, -400 * log(1 - rng_double(&rng)));
-	return a.limiter.base_ms < 300;
-}
-
-TEST(base_of_varying_calls_is_their_mean)
-{
-	assert_rule_prevents(CONTROL_RULE_ORDINARY_VARIATION, is_base_too_low);
-}
-
 /* One call in a hundred is answered from a cache. */
 static bool
 is_overload_missed(void)
@@ -225,7 +193,7 @@ is_recovery_limited(void)
 		report(&a, 10, false, TIMEOUT_MS);
 	for (int i = 0; i < 2; i++) {
 		limiter_add_started(&a.limiter, 200);
-		report(&a, 2, true, 4 * BASE_MS);
+		report(&a, 2, true, 8 * BASE_MS);
 	}
 	return limiter_get(&a.limiter) != 0;
 }
@@ -249,32 +217,6 @@ does_limit_outlast_the_overload(void)
 TEST(limit_ends_seconds_after_the_overload)
 {
 	assert_rule_prevents(CONTROL_RULE_FITTING_CALLS, does_limit_outlast_the_overload);
-}
-
-/* The overload is over, but the dependency stays slower than it was. Its latency also changes too
- * often to show that the limit only costs goodput. */
-static bool
-does_limit_stay_without_a_queue(void)
-{
-	struct agent a = limited_agent();
-	double admitted = 0;
-
-	for (int ms = 0; ms < 180000 && limiter_get(&a.limiter) != 0; ms += REPORT_MS) {
-		double call_ms = ms % 6000 < 3000 ? 200 : 300;
-		uint64_t n;
-
-		admitted += MIN(limiter_get(&a.limiter) * REPORT_MS / call_ms, 10);
-		n = (uint64_t)admitted;
-		admitted -= (double)n;
-		limiter_add_rejected(&a.limiter, 10 - n);
-		report(&a, n, true, call_ms);
-	}
-	return limiter_get(&a.limiter) != 0;
-}
-
-TEST(limit_ends_although_an_unsteady_delay_stays)
-{
-	assert_rule_prevents(CONTROL_RULE_UNYIELDING_DELAY, does_limit_stay_without_a_queue);
 }
 
 /* A fifth of the calls fail at once, and the others suddenly take seconds. Until they end, the
