@@ -67,7 +67,7 @@ add_duration(struct buf *out, const char *prefix, int64_t ns, const char *suffix
 /* Metrics */
 
 static void
-add_metric(struct str name, double value, struct buf *out)
+add_metric(struct str name, double value, struct value source, struct buf *out)
 {
 	static const struct {
 		const char *name, *prefix, *unit;
@@ -86,6 +86,11 @@ add_metric(struct str name, double value, struct buf *out)
 	};
 	size_t i = 0;
 
+	/* Only a histogram's slow calls are those that miss the SLO. */
+	if (str_eq_c(name, "slow_rate") && !value_eq(source, value_string_c("promql"))) {
+		buf_printf(out, "%.3g%% over slow_call_duration", 100 * value);
+		return;
+	}
 	while (i < ARRAY_LEN(builtins) && !str_eq_c(name, builtins[i].name))
 		i++;
 	if (i == ARRAY_LEN(builtins)) {
@@ -153,7 +158,7 @@ add_metrics(struct summary *s)
 		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
 		name = value_str(all.pairs[i].key);
 		if (value_is_number(value))
-			add_metric(name, value_to_double(value), &s->line);
+			add_metric(name, value_to_double(value), status.source, &s->line);
 		else
 			buf_printf(&s->line, STR_FMT " is stale", STR_ARG(name));
 		add_field(&s->line, " because ", status.error, "");
@@ -166,6 +171,19 @@ add_metrics(struct summary *s)
 	if (s->line.len == 0)
 		buf_add_c(&s->line, "none");
 	end_topic(s, "Metrics:");
+}
+
+/* Explains why the time in the policy's formula does not follow the latency of the metrics. */
+static void
+add_call_time(struct summary *s)
+{
+	struct value call_s = show_value_at(s->now.input, "capacity.call_time_s");
+
+	if (value_is_number(call_s) &&
+	    value_defined(show_value_at(s->now.input, "capacity.symptom")))
+		buf_printf(&s->line, "%.3g s, without the wait that an overload adds",
+		    value_to_double(call_s));
+	end_topic(s, "Call time:");
 }
 
 static void
@@ -370,6 +388,7 @@ summarize_target(struct summary *s)
 	add_budgets(s);
 	if (value_defined(s->now.input))
 		add_metrics(s);
+	add_call_time(s);
 	add_field(&s->line, "", s->now.missing_metrics, "");
 	end_topic(s, "Missing:");
 	explain_actuation(s->result, &target, &s->line);
@@ -406,7 +425,7 @@ add_calls(struct summary *s)
 		    (strcmp(names[i], "rejected_rate") == 0 && value_to_double(value) == 0))
 			continue;
 		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
-		add_metric(str_from_c(names[i]), value_to_double(value), &s->line);
+		add_metric(str_from_c(names[i]), value_to_double(value), VALUE_UNDEF, &s->line);
 	}
 	if (s->line.len != 0)
 		add_field(&s->line, " (last ", show_value_at(s->now.input, "window.seconds"),

@@ -5,6 +5,7 @@ cli_tests = \
 	tests/unit/cli/client/test_context_file \
 	tests/unit/cli/core/test_chart \
 	tests/unit/cli/core/test_options \
+	tests/unit/cli/explain/test_summary \
 	tests/unit/cli/plan/test_plan
 check_PROGRAMS += $(cli_tests)
 TESTS += $(cli_tests) tests/unit/cli/commands.py
@@ -33,6 +34,10 @@ tests_unit_cli_core_test_chart_LDADD = $(CLI_LIBS) $(TEST_LIBS)
 tests_unit_cli_core_test_options_SOURCES = tests/unit/cli/core/test_options.c \
 	src/cli/core/options.c
 tests_unit_cli_core_test_options_LDADD = $(CLI_LIBS) $(TEST_LIBS)
+tests_unit_cli_explain_test_summary_SOURCES = tests/unit/cli/explain/test_summary.c \
+	src/cli/client/output.c src/cli/core/terminal_escape.c src/cli/core/unknown_value.c \
+	src/cli/explain/explain.c src/cli/explain/rule_results.c src/cli/explain/summary.c
+tests_unit_cli_explain_test_summary_LDADD = $(CLI_LIBS) $(TEST_LIBS)
 tests_unit_cli_plan_test_plan_SOURCES = tests/unit/cli/plan/test_plan.c \
 	src/cli/plan/plan_markdown.c src/cli/plan/plan_text.c
 tests_unit_cli_plan_test_plan_LDADD = $(CLI_LIBS) $(CMARK_LIBS) $(TEST_LIBS)
