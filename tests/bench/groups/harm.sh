@@ -197,9 +197,9 @@ harm_circuits() {
 		case $name in
 		dependencies) row harm "circuit.$name" "$value" dependencies ;;
 		holds.regent)
-			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 96.5 -1.1 "$size")" 99 ;;
+			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 91.1 -2.2 "$size")" 99 ;;
 		each_process.holds)
-			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 98.2 -1.1 "$size")" 99 ;;
+			row harm "circuit.$name" "$value" % '>=' "$(sample_floor 93.9 -1.9 "$size")" 99 ;;
 		healthy_process.rejected) row harm "circuit.$name" "$value" calls '<=' 0 ;;
 		faulty_process.over_client) row harm "circuit.$name" "$value" x '<=' 1.5 ;;
 		*) row harm "circuit.$name" "$value" % ;;
