@@ -328,7 +328,7 @@ add_surges(struct summary *s, const struct row_target *target)
 	end_topic(s, "Surge:");
 	if (s->now.surges_paused_until != 0) {
 		buf_add_c(&s->line,
-		    "after a false alarm, surges of CPU and of gauges wait for a tick until ");
+		    "after a false alarm, surges of CPU and of gauges may wait for a tick until ");
 		show_time(value_int(s->now.surges_paused_until), &s->line);
 		add_duration(&s->line, " (", s->now.surges_paused_until - s->now_ns, " left)");
 	}

@@ -61,8 +61,9 @@ burst_advance(struct burst *b, const struct burst_rates *arrivals, const struct 
 	    now_ns - b->since_ns >= RECENT_S * NS_PER_S) {
 		enter(b, BURST_ENDED, now_ns);
 	} else if (b->phase == BURST_ENDED && has_returned) {
-		/* Bursts that keep coming would each have to wait for new replicas. */
-		b->from = 0;
+		/* Bursts that keep coming would each have to wait for new replicas. A doubling for
+		 * CPU is a guess, of which surge_pause.h keeps only a part. */
+		b->from = b->is_of_cpu ? b->from : 0;
 		enter(b, BURST_HIGH, now_ns);
 	}
 	return b->phase == BURST_ENDED && !is_high ? b->from : kept;

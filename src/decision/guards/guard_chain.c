@@ -67,7 +67,7 @@ memory_end(struct scale_memory *m, const struct scale_input *in, const struct sc
 	memcpy(m->cause, d->cause, MIN(strlen(d->cause), sizeof(m->cause) - 1));
 	/* If a ceiling or a budget removes the replicas of a surge, that was no false alarm. */
 	if (d->rule != NULL && d->desired < MIN(d->raw, in->desired))
-		m->pause = (struct surge_pause){ .until_ns = m->pause.until_ns };
+		surge_pause_forget_surge(&m->pause);
 	surge_pause_advance(&m->pause, in, &m->burst, d->desired);
 	if (d->desired == in->desired)
 		return;

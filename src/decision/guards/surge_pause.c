@@ -19,10 +19,19 @@ enum {
 /* Of the size before the surge. The load may have grown that much by itself. */
 #define RETURN_FACTOR 1.25
 
+/* A surge lifts the pause in which it begins, so a pause is that of the recorded surge. */
+static bool
+is_false_alarm(const struct surge_pause *p)
+{
+	return p->surged_ns != 0 && p->until_ns != 0;
+}
+
 static void
 begin_pause(struct surge_pause *p, int64_t now_ns)
 {
-	p->until_ns = now_ns + MAX(PAUSE_MIN_S * NS_PER_S, PAUSE_FACTOR * (now_ns - p->surged_ns));
+	int64_t least_s = p->is_repeated ? 2 * PAUSE_MIN_S : PAUSE_MIN_S; /* For both alarms. */
+
+	p->until_ns = now_ns + MAX(least_s * NS_PER_S, PAUSE_FACTOR * (now_ns - p->surged_ns));
 }
 
 /* Returns true if the traffic has kept the added replicas busy for about a minute. Full replicas
@@ -47,14 +56,31 @@ surge_pause_advance(struct surge_pause *p, const struct scale_input *in, const s
 	bool has_size_returned = desired < in->desired && desired <= RETURN_FACTOR * p->from;
 	bool is_proven = now_ns - p->surged_ns > proof_s * NS_PER_S || has_cpu_lasted(in, burst);
 
-	if (now_ns >= p->until_ns)
-		p->until_ns = 0;
+	if (in->may_be_false_alarm && desired > in->desired &&
+	    (p->surged_ns == 0 || p->until_ns != 0)) {
+		*p = (struct surge_pause){ .surged_ns = now_ns,
+			.from = in->desired,
+			.is_repeated = now_ns < p->until_ns };
+		return;
+	}
+	/* The pause lasts until the size changes. If the CPU of a replica does not depend on the
+	 * size, each further false alarm would double that for good. */
+	if (is_false_alarm(p) && desired == in->desired) {
+		if (p->until_ns - now_ns < PAUSE_MIN_S * NS_PER_S / 2)
+			p->until_ns = now_ns + PAUSE_MIN_S * NS_PER_S;
+		return;
+	}
 	if (!is_proven && (has_cpu_fallen || has_size_returned))
 		begin_pause(p, now_ns);
-	if (is_proven || has_size_returned)
-		*p = (struct surge_pause){ .until_ns = p->until_ns };
-	if (p->surged_ns == 0 && in->may_be_false_alarm && desired > in->desired) {
-		p->surged_ns = now_ns;
-		p->from = in->desired;
-	}
+	if (is_proven || has_size_returned || (is_false_alarm(p) && desired != in->desired))
+		surge_pause_forget_surge(p);
+	if (p->surged_ns == 0 && now_ns >= p->until_ns)
+		*p = (struct surge_pause){ .until_ns = 0 };
+}
+
+void
+surge_pause_forget_surge(struct surge_pause *p)
+{
+	p->surged_ns = 0;
+	p->from = 0;
 }

@@ -57,6 +57,10 @@ track_burst(const struct scale_input *in, struct scale_memory *m)
 	uint32_t kept = burst_advance(&m->burst, &in->arrivals, &in->cpu,
 	    s->has_stated_stabilization ? 0 : in->desired, in->tick_ns);
 
+	/* No surge could bring these replicas back. Half as many again is about what a tick orders
+	 * for full replicas, at a goal of 70%. */
+	if (m->burst.phase == BURST_ENDED && m->burst.is_of_cpu && m->pause.is_repeated)
+		kept += (kept + 1) / 2;
 	if (rule_acts(CONTROL_RULE_BURST_RELEASE, kept != 0))
 		lower_recommendations(m, kept);
 	/* The metrics of a tick do not show all of a surge yet, and would undo its order. */

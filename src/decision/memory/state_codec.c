@@ -484,6 +484,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_sources(&builder, &m->sources);
 	add_u64(&builder, "surge_from", m->pause.from);
 	add_u64(&builder, "surge_paused_until", (uint64_t)m->pause.until_ns);
+	add_u64(&builder, "surge_repeated", m->pause.is_repeated);
 	add_u64(&builder, "surged", (uint64_t)m->pause.surged_ns);
 	add_trial(&builder, &m->trial);
 	add_events(&builder, "ups", m->ups, m->n_ups);
@@ -513,6 +514,7 @@ lists_read(struct value map, struct scale_memory *m)
 	replacement_read(get_list(map, "replacement"), &m->replacement);
 	ceilings_read(get_list(map, "ceilings"), &m->ceilings);
 	m->pause = (struct surge_pause){ .surged_ns = get_int(map, "surged", INT64_MAX),
+		.is_repeated = get_int(map, "surge_repeated", 1) != 0,
 		.from = (uint32_t)get_int(map, "surge_from", SCALE_REPLICAS_MAX),
 		.until_ns = get_int(map, "surge_paused_until", INT64_MAX) };
 }

@@ -11,6 +11,7 @@
 
 /* Nodes repeat a calm replica every third second, and the relay takes another two. */
 enum { LOAD_AGE_MAX_S = 6 };
+#define LASTING_SHARE 0.9 /* Of the CPU in use. The traffic need not explain more. */
 
 /* Returns the CPU of all ready replicas in thousandths of a core, if each has the `usage`. */
 static double
@@ -31,6 +32,12 @@ target_read_cpu_load(struct target_ctx *d, const struct wire_cpu_load *load, int
 	d->cpu_load = *load;
 	/* Full replicas cannot show how high the load is. */
 	d->in.cpu.recent = load->full != 0 ? INFINITY : total_millicores(load, load->recent_usage);
+}
+
+bool
+target_cpu_surge_has_lasted(const struct target_ctx *d)
+{
+	return (double)d->cpu_load.recent_usage >= LASTING_SHARE * (double)d->cpu_load.usage;
 }
 
 void

@@ -49,6 +49,8 @@ void target_read_cpu_load(struct target_ctx *target, const struct wire_cpu_load 
     int64_t at_ns);
 /* Marks the guards' input if that load is a surge. */
 void target_apply_cpu_surge(struct target_ctx *target);
+/* Returns true if the median of the last ten seconds shows the surge too, which takes six. */
+bool target_cpu_surge_has_lasted(const struct target_ctx *target);
 /* Returns `input` with the surge `load` as input.cpu_surge. */
 struct value target_with_cpu_surge(const struct target_ctx *target, struct value input,
     const struct wire_cpu_load *load);

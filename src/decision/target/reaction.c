@@ -299,7 +299,8 @@ describe_pause(const struct target_ctx *d)
 		return "";
 	clock_format_rfc3339(d->memory->pause.until_ns / NS_PER_S * NS_PER_S, until);
 	return arena_printf(d->object.arena,
-	    "; after a false alarm, surges of CPU and of gauges wait for a tick until %s", until);
+	    "; after a false alarm, surges of CPU and of gauges may wait for a tick until %s",
+	    until);
 }
 
 /* Returns true if a proxy counts the calls of limited replicas, and nothing shows a queue. Any

@@ -85,8 +85,8 @@ STEPS = {
     "four_cores": pods(TRIPLE, workers=4, calls=4 * CALLS_PER_POD),
     # The thread fills a core, of which the pod requests two thirds.
     "one_thread_no_limit": pods(TRIPLE, cpu=1.5, cpu_limit=10),
-    # The server is at its limit, while its sidecar leaves a fifth of the pod's request unused.
-    "idle_sidecar": pods(TRIPLE, cpu=0.8, goal=0.6),
+    # The server cannot use a fifth of its own container's request.
+    "unused_request": pods(TRIPLE, cpu=0.8, goal=0.6),
     "no_agent_on_1_of_3": pods(TRIPLE, cpu_counters=0.67),
     "no_agent_on_1_of_10": pods(TRIPLE, size=30, cpu_counters=0.9),
     "metrics_server_60s": pods(TRIPLE, pod_metrics_interval="60s"),
@@ -98,6 +98,9 @@ OTHERS = {
     "job_with_download_30_pods": pods({**JOB, "background_traffic": 3 * CALLS_PER_POD}, size=30),
     "job_with_download_no_limit": pods(
         {**JOB, "background_traffic": 3 * CALLS_PER_POD}, cpu=1.5, cpu_limit=10
+    ),
+    "long_job_with_download": pods(
+        every(60, 10, background_cpu=1, background_traffic=3 * CALLS_PER_POD)
     ),
     "cold_deployment": pods({"surge": 0.25, "lasts": 60}, **COLD),
     "garbage_collection": pods(every(20, 2, background_cpu=1)),

@@ -59,6 +59,19 @@ def test_needless_doubling_costs_at_most_a_tenth(name):
     assert run["replica_hours"] <= 1.1 * play(name, "hpa")["replica_hours"]
 
 
+@pytest.mark.parametrize("name", ["step_after_burst", "bursts_every_2m", "bursts_every_5m"])
+def test_load_after_a_burst_loses_fewer_calls_than_under_the_hpa(name):
+    run, hpa = play(name, seed=4), play(name, "hpa", seed=4)
+    assert run["failed"] < hpa["failed"] and run["replica_hours"] <= 1.15 * hpa["replica_hours"]
+
+
+def test_false_alarms_double_a_constant_cpu_only_once():
+    """Each pod uses 60% of its request by itself, so the goal keeps any size."""
+    idle = {"background_cpu": 0.6, "after": -300, "lasts": 1200}
+    job = {**cpu_surges.JOB, "background_traffic": 3 * cpu_surges.CALLS_PER_POD}
+    assert count_surges(cpu_surges.play(BUILD, cpu_surges.pods(job, idle, load=14))) == 1
+
+
 def test_job_with_a_download_needs_the_pause():
     cost = play("job_with_download", without=["surge_pause"])["replica_hours"]
     assert cost > 2 * play("job_with_download", "hpa")["replica_hours"]

@@ -49,9 +49,10 @@ run(struct fixture *w, int seconds, double cores, bool is_followed)
 	return fixture_int(w->row, "desired");
 }
 
-/* Decides on a report of `age_s` in which all replicas use `cores` each. */
+/* Decides on a report of `age_s` in which all replicas use `cores` each. With `has_lasted`, they
+ * have done so for most of ten seconds. */
 static int64_t
-surge(struct fixture *w, double cores, int age_s)
+report_surge(struct fixture *w, double cores, int age_s, bool has_lasted)
 {
 	struct tick tick = w->tick;
 
@@ -63,12 +64,19 @@ surge(struct fixture *w, double cores, int age_s)
 		.usage = (uint64_t)(cores * CPU_LOAD_PER_CORE),
 		.request = 1000000,
 		.traffic_percent = 290,
+		.recent_usage = has_lasted ? (uint64_t)(cores * CPU_LOAD_PER_CORE) : 700000,
 		.usual_usage = 700000 };
 	w->tick.is_event = true;
 	w->tick.tick_ns++;
 	fixture_target(w);
 	w->tick = tick;
 	return fixture_int(w->row, "desired");
+}
+
+static int64_t
+surge(struct fixture *w, double cores, int age_s)
+{
+	return report_surge(w, cores, age_s, false);
 }
 
 static void
@@ -127,6 +135,23 @@ TEST(false_alarm_returns_the_replicas_and_pauses_for_ten_minutes)
 	assert_int_equal(run(&w, 480, USUAL, false), 4);
 	assert_int_equal(surge(&w, 1, 0), 4);
 	run(&w, 240, USUAL, false);
+	assert_int_equal(surge(&w, 1, 0), 8);
+	fixture_fini(&w);
+}
+
+TEST(lasting_surge_passes_the_first_pause_but_not_the_second)
+{
+	struct fixture w;
+
+	calm_target(&w, TARGET(CPU, ""));
+	assert_int_equal(surge(&w, 1, 0), 8);
+	assert_int_equal(run(&w, 240, USUAL, true), 4);
+	assert_int_equal(surge(&w, 1, 0), 4);
+	assert_int_equal(report_surge(&w, 1, 0, true), 8);
+	assert_int_equal(run(&w, 200, USUAL, true), 6);
+	assert_int_equal(run(&w, 900, USUAL, false), 4);
+	assert_int_equal(report_surge(&w, 1, 0, true), 4);
+	run(&w, 300, USUAL, false);
 	assert_int_equal(surge(&w, 1, 0), 8);
 	fixture_fini(&w);
 }
