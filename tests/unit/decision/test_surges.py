@@ -265,9 +265,9 @@ def test_flood_keeps_the_replicas_of_a_burst_only_for_the_stabilization(tmp_path
     assert max(run.sizes(0, 590)) <= 1.25 * NEED and run.size_at(590) <= SIZE + 1
 
 
-def test_step_during_a_lasting_flood_gets_its_replicas_from_the_ticks(tmp_path):
+def test_step_during_a_lasting_flood_gets_its_replicas_at_once(tmp_path):
     run = Run(tmp_path, CONCURRENCY, flood(after_s=-200), event(load=3))
-    assert run.size_at(0) <= SIZE + 1 and min(run.sizes(60, 590)) >= 0.8 * NEED
+    assert run.size_at(0) <= SIZE + 1 and min(run.sizes(6, 590)) >= 0.8 * NEED
 
 
 def test_goal_for_the_rate_counts_a_flood(tmp_path):
