@@ -370,12 +370,21 @@ has_surge if {
 # so the CPU in use must exceed it.
 cpu_surge_sizes contains max([2 * surge.ready_replicas, round_up(ratio * surge.ready_replicas)]) if {
 	surge := input.cpu_surge
-	some name, entry in entries
-	entry.resource == "cpu"
-	ratio := with_headroom(surge[name]) / average_goal(entry)
+	some entry in cpu_surge_goals
+	ratio := with_headroom(surge[resource_metric(entry)]) / average_goal(entry)
 	ratio > 1
 	not within_tolerance(ratio)
 }
+
+cpu_goals := [entry | some entry in input.spec.metrics; entry.resource == "cpu"; average_goal(entry)]
+
+# A surge describes whole replicas if a goal does, and otherwise the first goal's container.
+cpu_surge_goals := goals if {
+	goals := [entry | some entry in cpu_goals; not entry.container]
+	count(goals) > 0
+}
+
+else := array.slice(cpu_goals, 0, 1)
 
 average_goal(entry) := entry.average if entry.average
 

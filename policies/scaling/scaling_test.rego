@@ -351,10 +351,17 @@ test_headroom_multiplies_the_cpu_of_a_surge_but_not_the_doubling if {
 	for_cpu_surge(cpu, 1, {"rules": {"headroom": 1.75}}) == 25
 }
 
-test_cpu_surge_needs_a_goal_for_the_cpu_of_whole_replicas if {
+test_cpu_surge_needs_a_goal_for_cpu if {
 	for_cpu_surge({"resource": "memory", "utilization": 70}, 1, {}) == 10
-	container := {"metrics": [object.union(cpu, {"container": "app"})]}
-	desired(container, {"cpu_avg.app": 0.7}, cpu_surge(1, {})) == 10
+}
+
+test_cpu_surge_describes_a_container_only_without_a_goal_for_whole_replicas if {
+	app := object.union(cpu, {"container": "app"})
+	proxy := {"resource": "cpu", "average": 0.05, "container": "proxy"}
+	calm := {"cpu_avg": 0.7, "cpu_avg.app": 0.7, "cpu_usage.proxy": 0.05}
+	desired({"metrics": [app]}, calm, cpu_surge(1, {})) == 20
+	desired({"metrics": [app, proxy]}, calm, cpu_surge(1, {})) == 20
+	desired({"metrics": [proxy, cpu]}, calm, cpu_surge(1, {})) == 20
 }
 
 test_cause_of_a_cpu_surge_has_its_evidence if {

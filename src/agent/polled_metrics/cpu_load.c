@@ -60,11 +60,9 @@ find_pod_cpu(struct value nodes, const struct pod *pod, struct replica_cpu *ret)
 	char agent[NAME_ID_BYTES + 1];
 
 	/* A pod on the host's network has no traffic of its own. */
-	if (pod->host_network || pod->requests[POD_CPU] <= 0 ||
-	    !node_identity_from_node(str_from_c(pod->node), agent) ||
+	if (pod->host_network || !node_identity_from_node(str_from_c(pod->node), agent) ||
 	    !replica_cpu_from_value(wire_get(wire_get(nodes, agent), pod->uid), ret))
 		return false;
-	ret->request = pod->requests[POD_CPU] / 1000;
 	/* The node does not know when the pod became ready. Its start-up is not its usual load. */
 	if (ret->usual_age_s > ready_s)
 		ret->usual_age_s = 0;
@@ -89,7 +87,9 @@ add_target_pods(struct polled_target *target, struct value nodes, struct arena *
 		if (!pod_is_active(pod) || pod->readiness != POD_READY_TRUE)
 			continue;
 		n_ready++;
-		n += find_pod_cpu(nodes, pod, &replicas[n]);
+		n += find_pod_cpu(nodes, pod, &replicas[n]) &&
+		    pod_sample_describe_cpu(pod, &target->busiest,
+			str_from_c(target->cpu_container), &replicas[n]);
 	}
 	polled_target_set_cpu(target, replicas, n, n_ready);
 }

@@ -67,7 +67,9 @@ struct polled_target {
 	TAILQ_ENTRY(polled_target) unsent_link;
 	bool unsent;
 	bool has_workload; /* Kubernetes runs it. */
-	bool has_cpu_goal; /* Its spec has a goal for the CPU of whole replicas. */
+	bool has_cpu_goal; /* Its spec has a goal for CPU that counters can show. */
+	char *cpu_container; /* That goal's container, or "". */
+	struct busiest_container busiest; /* As of the last poll of the resources. */
 	int64_t cpu_followed_until_ns; /* Monotonic. Until then, its load is reported. */
 	struct plugin_counters *counters; /* NULL unless its plugin has been asked for them. */
 	struct ingress_target *ingress; /* NULL unless it has ingress_backends. */

@@ -43,6 +43,9 @@ resources_update(struct polled_target *target, enum err e, struct diag *diag)
 
 	if (e == OK)
 		e = polled_target_pods(target, poll->arena, &pods, diag);
+	if (e == OK && target->has_cpu_goal)
+		target->busiest = pod_sample_busiest(&pods, &poll->readings,
+		    clock_wall_ns() / NS_PER_MS);
 	for (size_t i = 0; i < target->n_sources; i++) {
 		struct source *source = &target->sources[i];
 		struct wire_sample sample = { 0 };

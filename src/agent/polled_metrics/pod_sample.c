@@ -220,3 +220,49 @@ pod_sample_build(const struct pod_list *pods, const struct map *readings,
 	*ret = sample;
 	return OK;
 }
+
+struct busiest_container
+pod_sample_busiest(const struct pod_list *pods, const struct map *readings, int64_t now_ms)
+{
+	struct busiest_container busiest = { .others_cores = 0 };
+	double most = 0, total = 0;
+
+	for (uint32_t i = 0; pods->n != 0 && i < pods->items[0]->n_containers; i++) {
+		const struct resource_query query = { POD_CPU, pods->items[0]->containers[i].name };
+		struct diag diag = { 0 };
+		struct wire_sample sample;
+		double cores;
+
+		if (strlen(query.container) >= sizeof(busiest.name) ||
+		    pod_sample_build(pods, readings, &query, now_ms, &sample, &diag) != OK)
+			return (struct busiest_container){ .others_cores = 0 };
+		cores = (double)sample.sum / (double)sample.pods / 1000;
+		total += cores;
+		if (i == 0 || cores > most) {
+			most = cores;
+			memcpy(busiest.name, query.container, strlen(query.container) + 1);
+		}
+	}
+	busiest.others_cores = total - most;
+	return busiest;
+}
+
+bool
+pod_sample_describe_cpu(const struct pod *pod, const struct busiest_container *busiest,
+    struct str container, struct replica_cpu *replica)
+{
+	const struct resource_query query = { POD_CPU, busiest->name };
+	double request = pod->requests[POD_CPU], own_request = 0;
+	struct diag diag = { 0 };
+
+	replica->request = request / 1000;
+	if (request <= 0 || (container.len != 0 && !str_eq_c(container, busiest->name)))
+		return false;
+	if (busiest->name[0] == '\0' || request_get(pod, &query, &own_request, &diag) != OK ||
+	    own_request <= 0)
+		return container.len == 0;
+	replica_cpu_note_sidecars(replica,
+	    (struct sidecar_cpu){ (request - own_request) / 1000, busiest->others_cores },
+	    container.len != 0);
+	return true;
+}

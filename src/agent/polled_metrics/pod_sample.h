@@ -4,6 +4,7 @@
 
 #include "agent/kubernetes/pods.h"
 #include "api/wire/sample.h"
+#include "metrics/replica/cpu_meter.h"
 
 struct container_usage {
 	const char *name;
@@ -42,6 +43,22 @@ uint64_t sample_age_s(int64_t measured_ms, int64_t now_ms);
  * ERR_NOTFOUND if no pod was measured, or if a container or a request is missing. */
 [[nodiscard]] enum err pod_sample_build(const struct pod_list *pods, const struct map *readings,
     const struct resource_query *query, int64_t now_ms, struct wire_sample *ret, struct diag *diag);
+
+/* The container of a workload that uses the most CPU. All zeros is an unknown one. */
+struct busiest_container {
+	char name[64]; /* Kubernetes allows 63 characters. */
+	double others_cores; /* The mean use of a pod's other containers. */
+};
+
+/* Finds the busiest container by the same pods that a sample of CPU measures. */
+struct busiest_container pod_sample_busiest(const struct pod_list *pods, const struct map *readings,
+    int64_t now_ms);
+
+/* Fills in the request of a pod's `replica`, and takes its sidecars into account. `container` is
+ * that of the target's goal, or empty. Returns false if the pod's counters cannot show that goal:
+ * only the busiest container's CPU can be told from that of its pod. */
+bool pod_sample_describe_cpu(const struct pod *pod, const struct busiest_container *busiest,
+    struct str container, struct replica_cpu *replica);
 
 /* Adds an amount that is not negative to a sum of a sample, which saturates. */
 void sample_amount_add(uint64_t *sum, double amount);

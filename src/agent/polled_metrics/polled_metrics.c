@@ -138,17 +138,19 @@ target_add(struct polled_metrics *metrics, struct str key, const struct row_targ
 	struct polled_target *target = mem_zalloc(sizeof(*target) +
 	    (list.len + POD_RESOURCES) * sizeof(*target->sources));
 	struct arena *arena = arena_new();
-	struct metric_entry entry;
+	struct metric_entry entry, goal = scaling_spec_surge_goal(&row->spec);
 
 	target->key = text_copy(key);
 	target->has_workload = polled_workload(metrics, key) != NULL;
+	target->has_cpu_goal = metric_entry_is_cpu_goal(&goal) &&
+	    (target->has_workload || goal.container.len == 0);
+	target->cpu_container = text_copy(goal.container);
 	target->spec_hash = sources_hash(metrics, key);
 	target->namespace = namespace_get(metrics, region_key_namespace(key));
 	LIST_INSERT_HEAD(&target->namespace->targets, target, link);
 	map_put(&metrics->targets, str_from_c(target->key), target);
 	for (uint32_t i = 0; i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
-		target->has_cpu_goal |= metric_entry_is_cpu_goal(&entry);
 		if (target->has_workload ? metric_is_sampled(entry.from) :
 					   is_polled_from_plugin(row, &entry))
 			source_add(target, arena, &entry);
@@ -179,6 +181,7 @@ target_remove(struct polled_metrics *metrics, struct polled_target *target)
 		TAILQ_REMOVE(&metrics->unsent, target, unsent_link);
 	LIST_REMOVE(target, link);
 	map_delete(&metrics->targets, str_from_c(target->key));
+	mem_free(target->cpu_container);
 	mem_free(target->key);
 	mem_free(target);
 	if (!LIST_EMPTY(&namespace->targets))

@@ -61,8 +61,7 @@ metric_entry_goal(const struct metric_entry *entry)
 bool
 metric_entry_is_cpu_goal(const struct metric_entry *entry)
 {
-	return str_eq_c(entry->resource, "cpu") && entry->container.len == 0 &&
-	    metric_entry_has_target(entry);
+	return str_eq_c(entry->resource, "cpu") && metric_entry_has_target(entry);
 }
 
 bool

@@ -53,7 +53,7 @@ bool metric_entry_has_target(const struct metric_entry *entry);
 /* Returns that goal in the unit of the metric, such as 0.7 for a utilization of 70, or 0. */
 double metric_entry_goal(const struct metric_entry *entry);
 
-/* Returns true for a goal for the CPU of whole replicas, which a surge of CPU needs. */
+/* Returns true for a goal for the CPU of replicas or of a container, which a surge of CPU needs. */
 bool metric_entry_is_cpu_goal(const struct metric_entry *entry);
 
 /* Returns true for a scrape of request_rate without a goal. It supplies the target's calls. */

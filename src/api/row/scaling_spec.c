@@ -48,6 +48,18 @@ scaling_spec_has_reader(const struct row_target_spec *spec, enum metric_reader r
 	return false;
 }
 
+struct metric_entry
+scaling_spec_surge_goal(const struct row_target_spec *spec)
+{
+	struct metric_entry entry, found = { .from = METRIC_FROM_AGENTS };
+
+	for (uint32_t i = 0; metric_entry_at(spec->metrics, i, &entry); i++)
+		if (metric_entry_is_cpu_goal(&entry) &&
+		    (found.resource.len == 0 || entry.container.len == 0))
+			found = entry;
+	return found;
+}
+
 bool
 scaling_spec_states_capacity(const struct row_target_spec *spec)
 {

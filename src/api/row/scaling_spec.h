@@ -56,6 +56,10 @@ bool scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms
 /* Returns true if the spec states what a replica can serve, with `concurrency` or a goal. */
 bool scaling_spec_states_capacity(const struct row_target_spec *spec);
 
+/* Returns the goal to which a surge of CPU applies: one for whole replicas, or else the first one
+ * for a container. Without any, the result is no metric_entry_is_cpu_goal(). */
+struct metric_entry scaling_spec_surge_goal(const struct row_target_spec *spec);
+
 /* Returns true if Regent computes the metric `name` itself. */
 bool metric_name_is_builtin(struct str name);
 

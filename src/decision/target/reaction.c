@@ -195,7 +195,7 @@ for_platform_cpu(const struct target_ctx *d, const struct metric_entry *entry,
 	bool has_plugin = d->object.target->spec.actuator.plugin.len != 0;
 	struct reaction r = at_tick;
 
-	if (!metric_entry_is_cpu_goal(entry))
+	if (!metric_entry_is_cpu_goal(entry) || (has_plugin && entry->container.len != 0))
 		obstacle = "Add a goal for the CPU of whole replicas, without `container`";
 	r.advice = obstacle;
 	if (!has_plugin && !has_node_counters) {
@@ -211,6 +211,8 @@ for_platform_cpu(const struct target_ctx *d, const struct metric_entry *entry,
 		    "replicas double if their traffic exhausts their CPU. It takes %d s %s",
 		    rounded_s(at_tick.seconds),
 		    has_plugin ? "with a plugin that has no CPU counters; Docker's has them" :
+			entry->container.len != 0 ?
+				 "with hostNetwork, or if another container is busier" :
 				 "for pods with hostNetwork");
 	} else if (obstacle != NULL && has_plugin) {
 		r.advice = arena_printf(arena,

@@ -19,6 +19,9 @@ enum {
 /* The scheduler grants a quota every 100 ms, so a shorter interval has an error of over a fifth. */
 #define INTERVAL_MIN_S 0.5
 #define FULL_SHARE 0.9 /* Of the request. Two seconds at the limit measure at least 95%. */
+/* Of the request. A meter does not know the containers, and the sidecars of a full one may request
+ * twice as much as it does. */
+#define BUSY_SHARE (FULL_SHARE / 3)
 #define EXPLAINED_SHARE 0.9 /* Of the CPU in use. Overload itself costs some. */
 #define RISE_FACTOR 1.25 /* Of the usual traffic. A smaller rise would count as ended at once. */
 #define FULL_REPLICAS_SHARE 0.75 /* With fewer, the load is uneven rather than too high. */
@@ -48,9 +51,9 @@ quantile(double *values, size_t n, double share)
 /* One replica */
 
 static bool
-is_full(double cores, double request)
+is_full(const struct replica_cpu *r)
 {
-	return cores >= FULL_SHARE * request;
+	return r->cores >= FULL_SHARE * (r->request - r->unused);
 }
 
 static bool
@@ -160,6 +163,24 @@ follow_full_replica(struct cpu_meter *m)
 	m->has_risen = has_usual_load(&r);
 }
 
+/* Follows a replica below its request, whose busiest container may be full. Its rise may also be
+ * ordinary growth or chance, so it keeps learning its usual load, and must pass the test again once
+ * it is full. */
+static void
+follow_busy_replica(struct cpu_meter *m, double request)
+{
+	struct replica_cpu r = read_replica(m);
+
+	if (r.cores >= BUSY_SHARE * request && has_usual_load(&r) && has_traffic_risen(m, &r))
+		m->busy_until_s = m->last.time_s + CPU_FOLLOW_S;
+}
+
+static bool
+is_busy(const struct cpu_meter *m)
+{
+	return !m->is_full && m->last.time_s < m->busy_until_s;
+}
+
 static void
 push_interval(struct cpu_interval *list, unsigned *n, unsigned n_max, struct cpu_interval newest)
 {
@@ -177,9 +198,10 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	bool can_surge;
 
 	if (!m->has_reading || length_s < 0 || used_s < 0 || bytes < 0) {
-		*m = (struct cpu_meter){
-			.has_reading = true, .last = *now, .follow_until_s = now->time_s
-		};
+		*m = (struct cpu_meter){ .has_reading = true,
+			.last = *now,
+			.follow_until_s = now->time_s,
+			.busy_until_s = now->time_s };
 		return;
 	}
 	if (length_s < INTERVAL_MIN_S)
@@ -195,11 +217,13 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 	}
 	push_interval(m->recent, &m->n_recent, CPU_RECENT_READINGS, interval);
 	m->is_full = m->n_recent >= SURGE_READINGS &&
-	    is_full(mean_cores(m->recent, SURGE_READINGS), request);
+	    mean_cores(m->recent, SURGE_READINGS) >= FULL_SHARE * request;
 	can_surge = m->is_full && usual_age_s(m) <= USUAL_AGE_MAX_S;
 	m->has_risen &= now->time_s < m->follow_until_s;
 	if (can_surge)
 		follow_full_replica(m);
+	else if (!m->is_full)
+		follow_busy_replica(m, request);
 	if (!can_surge || !m->has_risen)
 		push_interval(m->usual, &m->n_usual, CPU_USUAL_READINGS, interval);
 }
@@ -207,7 +231,7 @@ cpu_meter_add(struct cpu_meter *m, const struct cpu_counters *now, double reques
 bool
 cpu_meter_is_followed(const struct cpu_meter *m)
 {
-	return m->n_recent >= SURGE_READINGS && m->last.time_s < m->follow_until_s;
+	return m->n_recent >= SURGE_READINGS && (m->last.time_s < m->follow_until_s || is_busy(m));
 }
 
 struct replica_cpu
@@ -216,7 +240,7 @@ cpu_meter_read(const struct cpu_meter *m)
 	struct replica_cpu r = read_replica(m);
 
 	/* A replica that is followed only for being new has not passed the test against chance. */
-	return m->has_risen ?
+	return m->has_risen || is_busy(m) ?
 	    r :
 	    (struct replica_cpu){ .cores = r.cores, .bytes_per_s = r.bytes_per_s };
 }
@@ -226,7 +250,21 @@ cpu_meter_is_urgent(const struct cpu_meter *m)
 {
 	struct replica_cpu r = cpu_meter_read(m);
 
-	return m->is_full && has_usual_load(&r) && traffic_factor(&r, r.bytes_per_s) >= RISE_FACTOR;
+	return (m->is_full || is_busy(m)) && has_usual_load(&r) &&
+	    traffic_factor(&r, r.bytes_per_s) >= RISE_FACTOR;
+}
+
+void
+replica_cpu_note_sidecars(struct replica_cpu *r, struct sidecar_cpu sidecars, bool only_busiest)
+{
+	if (!only_busiest) {
+		r->unused = fmax(sidecars.request - sidecars.cores, 0);
+		return;
+	}
+	r->request -= sidecars.request;
+	r->cores = fmax(r->cores - sidecars.cores, 0);
+	r->recent_cores = fmax(r->recent_cores - sidecars.cores, 0);
+	r->usual_cores = fmax(r->usual_cores - sidecars.cores, 0);
 }
 
 /* Encoding */
@@ -339,10 +377,10 @@ cpu_load_from_replicas(const struct replica_cpu *replicas, size_t n, size_t n_re
 	size_t n_full = 0;
 
 	for (const struct replica_cpu *r = replicas; r < replicas + n; r++) {
-		n_full += is_full(r->cores, r->request);
+		n_full += is_full(r);
 		if (has_usual_load(r))
 			vec_push(&known, r);
-		if (has_usual_load(r) && is_full(r->cores, r->request))
+		if (has_usual_load(r) && is_full(r))
 			vec_push(&witnesses, r);
 	}
 	if (known.n != 0) {

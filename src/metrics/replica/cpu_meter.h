@@ -43,6 +43,7 @@ struct cpu_meter {
 	bool is_full; /* The replica is out of CPU. */
 	double follow_until_s;
 	bool has_risen; /* It is followed for a rise of its traffic, and not for being new. */
+	double busy_until_s; /* Until then, it is followed for such a rise below its request. */
 };
 
 /* What a meter knows about its replica. All but the first two values are 0 for a new one. */
@@ -52,22 +53,33 @@ struct replica_cpu {
 	double usual_cores, usual_bytes_per_s;
 	double usual_age_s; /* The time since the start of the period of the usual values. */
 	double request; /* The cores that count as 100%. A node does not report it. */
+	double unused; /* The part of `request` that sidecars leave, which its server cannot use. */
+};
+
+/* What the containers beside a replica's busiest one request and use, in cores. */
+struct sidecar_cpu {
+	double request, cores;
 };
 
 /* Adds a reading, which should come about once a second. `request` is in cores, and may be an
  * underestimate. If a counter has fallen, the history starts anew. */
 void cpu_meter_add(struct cpu_meter *meter, const struct cpu_counters *counters, double request);
 
-/* Returns true if the replica has had a surge within CPU_FOLLOW_S, or is out of CPU and has no
- * usual load yet. Only such a replica is worth reporting. */
+/* Returns true if the replica may have had a surge within CPU_FOLLOW_S, or is out of CPU and has
+ * no usual load yet. Only such a replica is worth reporting. */
 bool cpu_meter_is_followed(const struct cpu_meter *meter);
 
-/* Returns true if a followed replica is out of CPU, with more than its usual traffic. Only then
+/* Returns true if a followed replica may be out of CPU, with more than its usual traffic. Only then
  * does a delay of its report delay a doubling. */
 bool cpu_meter_is_urgent(const struct cpu_meter *meter);
 
 /* Returns the state of a followed replica, without its `request`. */
 struct replica_cpu cpu_meter_read(const struct cpu_meter *meter);
+
+/* Lets a replica with a `request` count as full when its busiest container is. With
+ * `only_busiest`, its amounts and its request then describe that container alone. */
+void replica_cpu_note_sidecars(struct replica_cpu *replica, struct sidecar_cpu sidecars,
+    bool only_busiest);
 
 /* Encodes a replica as a member of a report's `pod_cpu`, in `arena`. */
 struct value replica_cpu_to_value(struct arena *arena, const struct replica_cpu *replica);

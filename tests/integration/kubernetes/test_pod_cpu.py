@@ -12,7 +12,7 @@ import time
 import pytest
 from harness.fleet import assert_always, wait_until
 from harness.tcp_proxy import UPSTREAM
-from hpa_states import create_pod
+from hpa_states import container, create_pod
 from test_node_enrollment import Rig, wait_registered
 
 CONTROLLERS = ""
@@ -63,13 +63,13 @@ class Host:
 class Workload:
     """A Deployment with two ready pods on `node`, whose metrics API shows a load of 50%."""
 
-    def __init__(self, rig, name, node):
+    def __init__(self, rig, name, node, **pod_spec):
         self.rig, self.name, plane = rig, name, rig.plane
         self.key = f"eu/{rig.namespace}/deployment/{name}"
         self.path = plane.deployment(rig.namespace, name, 2)
         self.uids = []
         for i in range(2):
-            create_pod(plane, rig.namespace, name, f"{name}-{i}", nodeName=node)
+            create_pod(plane, rig.namespace, name, f"{name}-{i}", nodeName=node, **pod_spec)
             pod = plane.get(f"/api/v1/namespaces/{rig.namespace}/pods/{name}-{i}")
             self.uids.append(pod["metadata"]["uid"])
         plane.patch(f"{self.path}/status", {"status": {"replicas": 2, "readyReplicas": 2}})
@@ -78,9 +78,9 @@ class Workload:
     def set_metrics(self, cores):
         self.rig.plane.set_metrics(self.rig.namespace, cpu={self.name: 2 * cores})
 
-    def enforce(self):
+    def enforce(self, **goal):
         spec = {"min": 2, "max": 20, "actuator": {"agent": "kubernetes"}}
-        spec["metrics"] = [{"resource": "cpu", "utilization": 70}]
+        spec["metrics"] = [{"resource": "cpu", "utilization": 70, **goal}]
         self.rig.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(spec))
 
     def explain(self):
@@ -91,14 +91,20 @@ class Workload:
 
 
 class Site:
-    """Four nodes. "own" has the pods of `web`, and "absent", which has no agent, those of
-    `victim`. "hostile" claims the latter, and the agent of "off" has no host-root."""
+    """Four nodes. "own" has the pods of `web` and `meshed`, and "absent", which has no agent,
+    those of `victim`. "hostile" claims the latter, and the agent of "off" has no host-root."""
 
     def __init__(self, plane, folder, stack):
         self.rig = Rig(plane, stack)
         self.web = Workload(self.rig, "web", "own")
         self.victim = Workload(self.rig, "victim", "absent")
-        self.own = Host(folder / "own", self.web.uids, stack)
+        containers = [container(name, cpu="1", memory="1Gi") for name in ("app", "proxy")]
+        self.meshed = Workload(self.rig, "meshed", "own", containers=containers)
+        usage = {"app": {"cpu": "350m", "memory": "1Mi"}, "proxy": {"cpu": "50m", "memory": "1Mi"}}
+        plane.set_metrics(self.rig.namespace, usage={f"meshed-{i}": usage for i in range(2)})
+        self.own = Host(folder / "own", self.web.uids + self.meshed.uids, stack)
+        for cgroup in list(self.own.pods.values())[2:]:
+            self.own.write(f"{BURSTABLE}/{cgroup}/cpu.weight", 79)
         self.hostile = Host(folder / "hostile", self.victim.uids, stack)
         self.start_agent("hostile", "--host-root", str(self.hostile.root))
         links = [self.start_agent("own", "--host-root", str(self.own.root))]
@@ -126,7 +132,8 @@ def surging(site):
     site.rig.fleet.agent("kubernetes", "eu", *site.rig.plane.agent_flags(), hook=())
     for workload in site.web, site.victim:
         workload.enforce()
-    for workload in site.web, site.victim:
+    site.meshed.enforce(container="app")
+    for workload in site.web, site.victim, site.meshed:
         wait_until(lambda: "cpu_avg" in workload.explain(), 90, workload.explain)
     site.hostile.load = site.own.load = SURGE
     wait_until(lambda: site.web.size() != 2, 30, site.web.explain)
@@ -143,6 +150,11 @@ def test_calm_node_sends_only_what_an_idle_agent_does(site):
 def test_surge_doubles_the_replicas_before_the_metrics_api_shows_it(surging):
     assert surging.web.size() == 4
     assert "in a surge, 2 of 2 ready replicas" in surging.web.explain()
+
+
+def test_goal_for_a_container_has_a_surge_beside_an_idle_sidecar(surging):
+    wait_until(lambda: surging.meshed.size() == 4, 30, surging.meshed.explain)
+    assert "in a surge, 2 of 2 ready replicas" in surging.meshed.explain()
 
 
 def test_doctor_counts_on_the_counters_of_the_node_agents(surging):

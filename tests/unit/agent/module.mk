@@ -26,6 +26,7 @@ agent_tests = \
 	tests/unit/agent/kubernetes/test_removal_plan \
 	tests/unit/agent/kubernetes/test_stopping_pods \
 	tests/unit/agent/polled_metrics/test_backend_flow \
+	tests/unit/agent/polled_metrics/test_pod_sample \
 	tests/unit/agent/operator/test_status_change \
 	tests/unit/agent/state/test_bundle_cache \
 	tests/unit/agent/state/test_state_cache \
@@ -107,6 +108,7 @@ tests_unit_agent_ingest_test_push_api_SOURCES = tests/unit/agent/ingest/test_pus
 	tests/unit/agent/fixture.c
 tests_unit_agent_ingest_test_push_api_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_polled_metrics_test_backend_flow_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_polled_metrics_test_pod_sample_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_state_test_bundle_cache_SOURCES = tests/unit/agent/state/test_bundle_cache.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_state_test_bundle_cache_LDADD = $(AGENT_LIBS) $(TEST_LIBS)

@@ -99,7 +99,7 @@ TEST(surge_doubles_within_the_limits)
 		{ TARGET(CPU, ", \"max\": 6"), 1, 6 },
 		{ TARGET("\"resource\": \"cpu\", \"average\": 0.7", ""), 1, 8 },
 		{ TARGET("\"resource\": \"memory\", \"utilization\": 70", ""), 1, 4 },
-		{ TARGET(CPU ", \"container\": \"app\"", ""), 1, 4 },
+		{ TARGET(CPU ", \"container\": \"app\"", ""), 1, 8 },
 		{ TARGET(CPU, ", \"mode\": \"observe\""), 1, 4 },
 		{ SETTINGS("\"scale_up\": {\"replicas\": 1}"), 1, 5 },
 		{ SETTINGS("\"scale_up\": {\"stabilization\": \"5s\"}"), 1, 4 },

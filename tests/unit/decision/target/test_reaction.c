@@ -174,8 +174,8 @@ TEST(estimate_is_fast_only_with_counters_and_without_an_obstacle)
 	} cases[] = {
 		{ SETTINGS(""), SLOW, "Set the chart's values", FAST, NO_ADVICE },
 		{ SETTINGS(EMULATE), SLOW, "emulate, and set the chart's", SLOW, "emulate." },
-		{ TARGET(CPU ", \"container\": \"app\"", ""), SLOW, "`container`, and set", SLOW,
-		    "`container`." },
+		{ TARGET(CPU ", \"container\": \"app\"", ""), SLOW, "Set the chart's values", FAST,
+		    NO_ADVICE },
 		{ TARGET(CPU, PLUGIN), FAST, "40 s with a plugin that has no", NULL, NULL },
 		{ TARGET(CPU, PLUGIN ", \"settings\": {" EMULATE "}"), SLOW,
 		    "emulate, if the plugin", NULL, NULL },

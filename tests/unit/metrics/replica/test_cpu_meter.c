@@ -112,6 +112,28 @@ TEST(load_has_the_amounts_of_one_replica)
 	assert_int_equal(load.traffic_percent, 300);
 }
 
+/* The server requests 40% of the replica's CPU. The sidecar requests the rest, and uses 5%. */
+TEST(server_that_is_full_beside_an_idle_sidecar_has_a_surge)
+{
+	const struct sidecar_cpu sidecar = { 0.6 * REQUEST, 0.05 * REQUEST };
+
+	for (int only_server = 0; only_server < 2; only_server++) {
+		struct replica_cpu replicas[REPLICAS_MAX];
+		struct fleet f = { .n = 3 };
+		struct wire_cpu_load load;
+
+		run(&f, 120, 0.33, 1);
+		assert_false(run(&f, 2, 0.45, 3).is_surge);
+		assert_int_equal(read_followed(&f, replicas), 3);
+		for (size_t i = 0; i < f.n; i++)
+			replica_cpu_note_sidecars(&replicas[i], sidecar, only_server);
+		load = cpu_load_from_replicas(replicas, 3, 3, 3);
+		assert_true(load.is_surge);
+		assert_int_equal(load.usage, only_server ? 200000 : 225000);
+		assert_int_equal(load.request, only_server ? 200000 : 500000);
+	}
+}
+
 TEST(job_is_not_reported)
 {
 	struct fleet f = calm_fleet(3);
@@ -297,21 +319,23 @@ TEST(random_arrivals_of_few_calls_are_rarely_a_surge)
 	enum { HOURS = 20, RATE = 7 };
 	struct fleet f = { .n = 1 };
 	unsigned n_alarms = 0;
+	int quiet_until_s = 0;
 	uint64_t seed = 1;
 	double next_s = 0;
 
 	for (int s = 1; s <= HOURS * 3600; s++) {
 		double calls = 0;
-		bool was_followed;
 
 		for (; next_s < s; calls++) {
 			seed = seed * 6364136223846793005u + 1442695040888963407u;
 			next_s -= log((double)((seed >> 11) + 1) * 0x1p-53) / RATE;
 		}
 		/* The pause covers further alarms while the replica is followed. */
-		was_followed = count_followed(&f) != 0;
-		run(&f, 1, fmin(USUAL * calls / RATE, 1), calls / RATE);
-		n_alarms += !was_followed && count_followed(&f) != 0;
+		if (run(&f, 1, fmin(USUAL * calls / RATE, 1), calls / RATE).is_surge &&
+		    s >= quiet_until_s) {
+			n_alarms++;
+			quiet_until_s = s + CPU_FOLLOW_S;
+		}
 	}
 	/* The pause after each of those takes a sixth of an hour. */
 	assert_in_range(n_alarms, 0, 3 * HOURS / 2);
