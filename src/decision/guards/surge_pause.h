@@ -3,11 +3,11 @@
  * Suppose that a job downloads and computes for 3 s a minute in every replica. Each run looks like
  * a surge. The first one doubles the replicas, and they go back as those of a burst. Such surges
  * then wait for the tick for at least ten minutes, so the job costs 1.1 times the replicas instead
- * of six times as many. Arriving calls are measured work, and are never paused.
+ * of twice as many. Arriving calls are measured work, and are never paused.
  *
  * The false alarm may also have been a burst of calls, and a lasting rise may follow it. The first
- * pause therefore lets a surge of CPU pass once it has filled most of ten seconds. If that is a false
- * alarm too, none passes. Some of its replicas then stay for the stabilization. */
+ * pause therefore lets a surge of CPU pass once it has filled most of ten seconds. If that is a
+ * false alarm too, none passes. Some of its replicas then stay for the stabilization. */
 #pragma once
 
 #include "decision/guards/burst.h"

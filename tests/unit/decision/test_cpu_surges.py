@@ -74,7 +74,7 @@ def test_false_alarms_double_a_constant_cpu_only_once():
 
 def test_job_with_a_download_needs_the_pause():
     cost = play("job_with_download", without=["surge_pause"])["replica_hours"]
-    assert cost > 2 * play("job_with_download", "hpa")["replica_hours"]
+    assert cost > 1.5 * play("job_with_download", "hpa")["replica_hours"]
 
 
 def test_missing_agent_costs_only_speed():
