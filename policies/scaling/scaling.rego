@@ -376,7 +376,11 @@ cpu_surge_sizes contains max([2 * surge.ready_replicas, round_up(ratio * surge.r
 	not within_tolerance(ratio)
 }
 
-cpu_goals := [entry | some entry in input.spec.metrics; entry.resource == "cpu"; average_goal(entry)]
+cpu_goals := [entry |
+	some entry in input.spec.metrics
+	entry.resource == "cpu"
+	average_goal(entry)
+]
 
 # A surge describes whole replicas if a goal does, and otherwise the first goal's container.
 cpu_surge_goals := goals if {
