@@ -6,9 +6,10 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "base/invariant.h"
+
 static const char *const ids[] = {
 #define RULE(id, ...) #id,
-#include "base/invariant.h"
 #include "decision/ablation.def"
 };
 
