@@ -27,8 +27,8 @@ enum {
 	/* Fewer delayed or failed calls in a row are ordinary variation. With exponential
 	 * durations 22% are delayed, so that eight follow each other once in 200,000 calls. */
 	CHANCE_CALLS = 8,
-	/* A delay that has cost no calls for this long is the new base. It exceeds the usual
-	 * timeouts of up to 30 s twice. */
+	/* A delay that lasts this long is the new base: without a limit it has cost no calls, and
+	 * with one it has not yielded. It exceeds the usual timeouts of up to 30 s twice. */
 	QUEUE_MAX_S = 60,
 	/* At five times the capacity, five timeouts of work are queued when the first call times
 	 * out. Retries and probes can double that queue. Only a longer silence is an outage. */
@@ -433,7 +433,7 @@ restart_limit(struct limiter *l)
 	l->capacity = MAX(l->queued_goodput, normal_goodput(l));
 	l->since_ns = l->rejected_ns = l->ended_ns = l->now_ns;
 	l->round = l->fitting = (struct limiter_calls){ .since_ns = l->now_ns };
-	l->steady_ms = l->dropped_ms = 0;
+	l->steady_ms = l->delayed_s = l->dropped_ms = 0;
 	l->increases = 0;
 }
 
@@ -496,7 +496,7 @@ rebase(struct limiter *l)
 	l->limit = raised;
 	if (l->steady_s != 0)
 		l->capacity = l->steady_ok / l->steady_s;
-	l->steady_ms = 0;
+	l->steady_ms = l->delayed_s = 0;
 }
 
 /* Moves the limit half of the way to the one at which calls meet a short queue. Without a
@@ -547,7 +547,7 @@ end_round(struct limiter *l)
 	const struct limiter_calls *r = &l->round;
 	double elapsed_s = age_s(l, r->since_ns), ended = r->ok + r->failed;
 	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
-	bool costs_goodput;
+	bool costs_goodput, may_rebase;
 
 	measure_latency(l);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
@@ -555,9 +555,11 @@ end_round(struct limiter *l)
 	if (rule_acts(CONTROL_RULE_BASE_AFTER_TIMEOUTS,
 		l->base_ms > l->normal_ms && has_queue_timeouts(l)))
 		l->base_ms = l->normal_ms;
+	l->delayed_s = is_delayed(l, l->latency_ms) ? l->delayed_s + elapsed_s : 0;
 	costs_goodput = only_costs_goodput(l, elapsed_s);
-	if (rule_acts(CONTROL_RULE_LOST_GOODPUT,
-		costs_goodput && !fits && l->latency_ms > l->base_ms))
+	may_rebase = !fits && l->latency_ms > l->base_ms;
+	if (rule_acts(CONTROL_RULE_LOST_GOODPUT, may_rebase && costs_goodput) ||
+	    rule_acts(CONTROL_RULE_UNYIELDING_DELAY, may_rebase && l->delayed_s >= QUEUE_MAX_S))
 		rebase(l);
 	else
 		follow_latency(l, elapsed_s);

@@ -78,6 +78,7 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	struct limiter_calls fitting; /* Calls since the last round that rejected many. */
 	double normal_ms; /* The base latency at its start. */
 	double steady_ms, steady_for_s; /* The latency of the last rounds, and their duration. */
+	double delayed_s; /* For how long every round has been delayed. */
 	double steady_ok, steady_s; /* Decaying sums over those rounds. */
 };
 

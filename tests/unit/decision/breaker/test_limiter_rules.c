@@ -30,7 +30,7 @@ static const struct scenario_case {
 	    "load: 25, instances: 2, capacity: 16, agents: 1, timeout: 4s, max_queue_time: 2m, "
 	    "from: 120s, to: 170s, duration: 175s, "
 	    "events: [{from: 30s, added_latency: 2s}, {from: 120s, load: 2.5}]" },
-	{ CONTROL_RULE_BASE_AFTER_TIMEOUTS, 1, 2, "a long overload from many agents",
+	{ CONTROL_RULE_BASE_AFTER_TIMEOUTS, 5, 2, "a long overload from many agents",
 	    "load: 18, instances: 1, capacity: 35, agents: 15, timeout: 700ms, max_queue_time: 7s, "
 	    "from: 30s, to: 400s, duration: 401s, events: [{from: 30s, load: 4}]" },
 	{ CONTROL_RULE_FAILING_SURGE, 10, 1, "a surge whose refusals take up the capacity",
@@ -41,6 +41,10 @@ static const struct scenario_case {
 	    "load: 20, instances: 3, capacity: 11, agents: 1, timeout: 15s, max_queue_time: 10m, "
 	    "from: 30s, to: 60s, duration: 76s, "
 	    "events: [{from: 0s, fails: 0.23}, {from: 30s, job_workers: 80, job_calls: 340}]" },
+	{ CONTROL_RULE_UNYIELDING_DELAY, 30, 1, "a long batch of few slow calls",
+	    "load: 0.1909, instances: 1, capacity: 0.5, agents: 1, processes: 2, timeout: 13500ms, "
+	    "max_queue_time: 829s, from: 300s, to: 1500s, duration: 1514s, "
+	    "events: [{from: 300s, load: 7.374, capacity: 7.374, added_latency: 4192ms}]" },
 	{ CONTROL_RULE_BASE_AFTER_LIMIT, 5, 2, "an overload from agents with few calls and retries",
 	    "load: 2, instances: 1, capacity: 3.6, agents: 9, timeout: 7500ms, max_queue_time: 8m, "
 	    "tries: 3, from: 300s, to: 1200s, duration: 1208s, events: [{from: 300s, load: 3.5}]" },
