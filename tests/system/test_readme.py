@@ -78,37 +78,61 @@ def test_every_command_of_the_tutorial_succeeds(tmp_path):
     )
 
 
-def test_readme_example_is_applied_explained_and_rolled_back(tmp_path):
-    paths = "company/critical.rego", "region/database.rego", "team/sale.rego"
-    for path, rule in zip(paths, code_blocks("README.md", "rego"), strict=True):
-        write(str(tmp_path), path, rule)
-    write(str(tmp_path), "targets.yaml", *code_blocks("README.md", "yaml"))
-    (commands,) = code_blocks("README.md", "sh", "From a goal to a decision")
-    apply, push_company, push_region, push_team, explain, rollback = commands.splitlines()
+def test_readme_rule_gives_its_decision_and_its_plan(tmp_path):
+    write(str(tmp_path), "shop/policy/critical.rego", *code_blocks("README.md", "rego"))
+    write(str(tmp_path), "shop/targets.yaml", *code_blocks("README.md", "yaml"))
+    write(str(tmp_path), "shop/regent.yaml", "name: shop\nscopes: {eu: {bundle: policy}}\n")
     script = f"""{START_DAEMONS}
-        {apply}
-        {push_company}
+        regent apply -f shop
+        until grep '"desired":6' /tmp/checkout.json; do sleep 0.2; done  # No call is needed.
+        regent decisions
+        sed -i 's/:= 6/:= 8/' shop/policy/critical.rego
+        regent apply -f shop --dry-run || [ $? = 1 ]
+    """
+    output = " ".join(run_script(script, tmp_path).split())
+    decision, plan = code_blocks("README.md", "text")
+    assert " ".join(decision.split()) in output and " ".join(plan.split()) in output, output
+
+
+def write_target_with_pool(folder):
+    (target,) = code_blocks("README.md", "yaml")
+    write(str(folder), "targets.yaml", target + "    parameters: {pool: 20}\n")
+
+
+def test_rules_of_three_scopes_are_applied_explained_and_rolled_back(tmp_path):
+    critical, database, *_ = code_blocks("src/docs/guides/policies.md", "rego")
+    sale = code_blocks("src/docs/guides/layers.md", "rego")[1].replace('"web"', '"checkout"')
+    write(str(tmp_path), "company/critical.rego", critical)
+    write(str(tmp_path), "region/database.rego", database)
+    write(str(tmp_path), "team/sale.rego", sale)
+    write_target_with_pool(tmp_path)
+    explain = "regent explain target checkout"
+    script = f"""{START_DAEMONS}
+        regent apply -f targets.yaml --name shop
+        regent bundle push company --region '*'
         until grep '"desired":6' /tmp/checkout.json; do sleep 0.2; done  # No call is needed.
         {explain}
-        {push_region}
-        {push_team}
+        regent bundle push region --region eu
+        regent bundle push team --region eu --namespace shop
         until grep '"desired":10' /tmp/checkout.json; do sleep 0.2; done
         {explain}
         regent decisions
-        {rollback}
+        regent bundle rollback --region eu --namespace shop
         while {explain} | head -n 1 | grep -e sale.rego -e database.rego; do sleep 0.2; done
     """
     output = run_script(script, tmp_path)
     assert "checkout: 6 replicas: a critical service (*: critical.rego:3)" in output
-    (decision,) = code_blocks("README.md", "text")
-    assert " ".join(decision.split()) in " ".join(output.split()), output
+    assert (
+        '6 -> 10 the rule "the sale" (eu/shop: sale.rego:3) asks for at least 15, and the rule '
+        '"database connections" (eu: database.rego:3) has a budget of 200, with room for 10'
+    ) in " ".join(output.split()), output
 
 
 def test_policy_guide_shows_the_matches_of_its_first_two_rules(tmp_path):
     critical, database, *_ = code_blocks("src/docs/guides/policies.md", "rego")
     write(str(tmp_path), "policy/critical.rego", critical)
     write(str(tmp_path), "policy/database.rego", database)
-    write(str(tmp_path), "targets.yaml", *code_blocks("README.md", "yaml"))
+    write_target_with_pool(tmp_path)
     script = f"""{START_DAEMONS}
         regent apply -f targets.yaml
         regent bundle push policy --region eu 2>&1

@@ -141,7 +141,7 @@ preprocess(struct str text, struct str command_reference, struct section_marks *
 	}
 }
 
-/* Returns the topic that reaches from the heading after `mark` to the next of its level or above. */
+/* Returns the topic from the heading after `mark` to the next one of its level or above. */
 static struct topic
 find_section(struct arena *arena, const struct topic *page, struct section_mark mark)
 {
