@@ -95,6 +95,7 @@ def test_new_agent_tells_regents_zero_from_a_persons(plane, fleet, namespace):
         wait_text(name, "3 desired, 3 requested")
         fleet.regent_json("target", "override", key, "--replicas", "0")
         wait_until(lambda name=name: plane.replicas(paths[name]) == 0, 60, "the agent scales to 0")
+        wait_text(name, "0 desired, 0 requested")  # A release continues from the observed size.
     fleet.regent_json("target", "release", keys["theirs"])
     wait_until(lambda: plane.replicas(paths["theirs"]) == 2, 60, "the agent restarts it")
     wait_text("theirs", "2 desired, 2 requested")
