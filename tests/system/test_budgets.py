@@ -30,6 +30,7 @@ POOLS = {
     "sale": {"max": 7},
     "broken": {"max": 12, "priorities": {"rank": 1}},
     "updated": {"max": 8},
+    "undone": {"max": 8},
 }
 
 
@@ -188,3 +189,16 @@ def test_problem_stays_the_same_when_the_budget_replaces_another_limit(site):
     capped = member.wait_problem("target_at_max", "is capped at its max")
     member.put(max=20, labels={"pool": "single"})
     assert member.wait_problem("target_at_max", "is starved at 6")["id"] == capped["id"]
+
+
+def test_rollback_takes_back_the_replicas_that_a_priority_has_moved(site, tmp_path):
+    loser, winner = start(site, "loser", "undone", 4), start(site, "winner", "undone", 4)
+    loser.wanted = winner.wanted = 7
+    winner.wait_explained("undone (eu: pools.rego:7)")
+    write(str(tmp_path), "pools.rego", RULES + '\npriority := 1 if input.namespace == "winner"\n')
+    site.fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu", "--approve", "test")
+    loser.wait_decided(2)
+    winner.wait_decided(6)
+    site.fleet.regent_json("bundle", "rollback", "--region", "eu")
+    loser.wait_decided(4)
+    winner.wait_decided(4)

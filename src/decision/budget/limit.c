@@ -251,6 +251,23 @@ stated_size(const struct target_ctx *d, enum scope_level level)
 	    replicas == UINT64_MAX ? 0 : MIN(clamp_replicas(replicas), d->claim.initial));
 }
 
+/* Returns the size to which a rollback of a bundle of `level`, or of an outer one, returns the
+ * target. A rollback is the latest activation of its layer, and has its revision. */
+static uint32_t
+restored_size(const struct target_ctx *d, enum scope_level level)
+{
+	const struct scale_input *in = &d->in;
+
+	for (int i = (int)level; i < SCOPE_LEVELS && in->activation == in->restore.revision; i++) {
+		const struct policy_layer *layer = policy_layer(d->object.tick->active.policy,
+		    (enum scope_level)i);
+
+		if (layer != NULL && layer->activation == in->restore.revision)
+			return in->restore.replicas;
+	}
+	return 0;
+}
+
 static void
 set_floor(const struct target_ctx *d, struct budget_membership *m)
 {
@@ -268,6 +285,8 @@ set_floor(const struct target_ctx *d, struct budget_membership *m)
 	}
 	m->approved = MIN(m->approved, of_rules);
 	m->floor = MAX(MAX(of_rules, in->min), MAX(last_replica, protected_size(d)));
+	m->floor = MAX(m->floor, restored_size(d, m->level));
+	m->approved = MAX(m->approved, restored_size(d, m->level));
 	/* A rule of this scope that cannot be evaluated may have been a floor. */
 	if (m->source != ROW_TERMS_CURRENT || (int)m->level < d->n_doubtful_levels)
 		m->floor = MAX(m->floor, d->claim.size);

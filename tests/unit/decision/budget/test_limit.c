@@ -189,6 +189,39 @@ TEST(floor_depends_on_its_source)
 	}
 }
 
+/* Otherwise the member that has gained the replicas under the bad version would keep them. */
+TEST(rollback_of_the_budgets_scope_takes_its_replicas_back_but_that_of_a_team_does_not)
+{
+	static const struct {
+		const char *rules;
+		enum scope_level rolled_back;
+		uint32_t desired, approved;
+	} cases[] = {
+		{ DB, LEVEL_REGION, 9, 9 },
+		{ DB OTHER(GLOBAL, "warn contains \"x\" if false"), LEVEL_GLOBAL, 9, 9 },
+		{ DB OTHER(TEAM, "warn contains \"x\" if false"), LEVEL_NAMESPACE, 2, 0 },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		begin(&w, cases[i].rules, ROW(MIN_2, ""));
+		w.tick.active = policy_as_active(w.policy);
+		set_field(&w, "restore",
+		    arena_printf(w.arena,
+			"{\"replicas\": 9, \"revision\": %llu, \"time\": %lld, \"reason\": \"r\"}",
+			(unsigned long long)policy_layer(w.policy, cases[i].rolled_back)
+			    ->activation,
+			(long long)w.tick.tick_ns));
+		allow(&w, 0);
+		fixture_target(&w);
+		assert_int_equal(w.result.claim.wanted, 9);
+		assert_int_equal(w.result.claim.memberships[0].approved, cases[i].approved);
+		assert_int_equal(w.result.claim.memberships[0].floor, cases[i].desired);
+		fixture_fini(&w);
+	}
+}
+
 TEST(extra_replicas_count_until_nobody_observes_them)
 {
 	struct fixture w;
