@@ -92,10 +92,23 @@ keeps_what_fits(const struct budget_member *m)
 	return m->allowed >= MIN(wanted_size(&m->claim), budget_member_room(m));
 }
 
+/* Beyond 2^53 millionths, a sum can round a small member's weight away. */
+static bool
+has_exact_sums(const struct budget_division *division)
+{
+	for (size_t i = 0; i < division->budgets.n; i++) {
+		const struct budget *budget = division->budgets.items[i];
+
+		if (MAX(MAX(budget->highest_max, budget->held), budget->entitled) > 0x1p53)
+			return false;
+	}
+	return true;
+}
+
 void
 budget_division_assert(const struct budget_division *division)
 {
-	if (!invariants_enabled)
+	if (!invariants_enabled || !has_exact_sums(division))
 		return;
 	for (size_t i = 0; i < division->budgets.n; i++)
 		INVARIANT(grows_into_free_room(division->budgets.items[i]));

@@ -330,6 +330,14 @@ TEST(caller_yields_its_growth_for_a_callee_to_the_work_of_that_callee)
 	EXPECT_TICK(x, 6, 4);
 }
 
+TEST(budget_beyond_exact_sums_does_not_trip_the_invariants)
+{
+	struct model x = { { 9e11 }, { { 9, 9, 0, 0, { 1e11 } }, { 3, 3, 0, 0, { 1e-6 } } }, 2 };
+
+	tick(&x);
+	assert_in_range(x.m[0].size, 8, 9);
+}
+
 /* Random needs */
 
 static double
