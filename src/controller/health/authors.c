@@ -112,6 +112,7 @@ search_bundle(struct search *s, struct scope scope)
 	struct value row = VALUE_UNDEF;
 	struct row_active active;
 	const char *what;
+	bool is_promoted;
 
 	(void)state_get_in_scope(s->scan->view, STATE_TABLE_ACTIVE, scope, STR(""), s->scan->arena,
 	    &row, NULL);
@@ -120,7 +121,11 @@ search_bundle(struct search *s, struct scope scope)
 		return;
 	what = arena_printf(arena, "version %llu of the bundle of %s was activated",
 	    (unsigned long long)active.version, scope_text(arena, scope));
-	add_author(s, make_author(arena, scope, active.user, what, active.time),
+	/* The leader promotes a version, on behalf of the user who has started its rollout. */
+	is_promoted = active.rollout.phase == ROW_DONE && active.rollout.version == active.version;
+	add_author(s,
+	    make_author(arena, scope, is_promoted ? active.rollout.user : active.user, what,
+		active.time),
 	    arena_printf(arena, "Correct the rules, or undo that with regent bundle rollback %s.",
 		scope_flags(arena, scope)),
 	    true);

@@ -316,10 +316,15 @@ collect_evidence(struct diagnosis *d, const struct comparison *c)
 static bool
 is_capped(const struct tick_result *result)
 {
-	static const char *const limits[] = { "bounds", "at_most", "no_scale_out", "budget",
-		"override", "schedule" };
+	static const char *const limits[] = { "bounds", "at_most", "no_scale_out", "override",
+		"schedule" };
 
-	if (result->proposed <= result->desired || result->guard == NULL)
+	if (result->guard == NULL)
+		return false;
+	/* A budget is named only if it has cut the count, which a floor or a guard may have raised. */
+	if (strcmp(result->guard, "budget") == 0)
+		return true;
+	if (result->proposed <= result->desired)
 		return false;
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++)
 		if (strcmp(result->guard, limits[i]) == 0)

@@ -342,6 +342,18 @@ TEST(limit_is_the_cause_if_more_calls_press_against_it)
 	    NULL);
 }
 
+/* A floor or a guard can ask for more replicas than the policy's proposal. */
+TEST(budget_is_the_cause_even_if_the_proposal_fits_into_it)
+{
+	struct diagnosis diagnosis = { 0 };
+
+	web.guard = "budget";
+	set_size(13, 13, 13, 13);
+	diagnosis_update(&diagnosis, &web,
+	    &(struct diagnosis_input){ .tick_s = now_s, .ready = 13, .existing = 13 });
+	assert_int_equal(diagnosis.cause, CAUSE_LIMIT);
+}
+
 TEST(platform_and_replicas_that_do_not_start_are_told_apart)
 {
 	begin_surge();
@@ -386,6 +398,16 @@ become_viewer_of(const char *space)
 		"{\"principal\":\"1000@1\",\"region\":\"eu\",\"namespace\":\"%s\","
 		"\"role\":\"viewer\"}",
 		space));
+}
+
+TEST(author_of_a_rollout_is_who_has_started_it)
+{
+	push(m.f, "eu", 'a', true);
+	push(m.f, "eu", 'b', false);
+	does(m.f, STATE_START_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"version\":2}"));
+	m.f->principal = "regentd@1";
+	does(m.f, STATE_PROMOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"note\":\"passed\"}"));
+	expect_one(after_cut(), "version 2 of the bundle", "made by 1000@1", NULL);
 }
 
 TEST(bundle_is_named_with_its_author_but_not_to_a_team)

@@ -24,6 +24,7 @@ struct fixture {
 	int64_t now; /* the leader's clock */
 	struct state_results *results; /* of the last entry */
 	struct diag diag;
+	const char *principal; /* of the next commands; NULL is 1000@1 */
 };
 
 static inline void
@@ -114,7 +115,7 @@ command(struct fixture *f, enum state_command_kind kind, struct value args, stru
 	struct state_command c = { .kind = kind,
 		.args = with_scope(f, args),
 		.body = body,
-		.principal = STR("1000@1"),
+		.principal = str_from_c(f->principal != NULL ? f->principal : "1000@1"),
 		.client = str_from_c(client),
 		.seq = seq };
 	struct buf bytes = { 0 };
