@@ -497,20 +497,25 @@ needs_confirmation(const struct push *push)
 	return true;
 }
 
+static bool
+has_live_step(const struct push *push)
+{
+	struct row_rollout_rules rules;
+
+	row_rollout_rules_read(push->plan.rules, &rules);
+	return value_defined(push->plan.rules) && rules.shadow_s + rules.canary_s != 0;
+}
+
 /* Returns true for a bundle that must not be activated without an approval. Only a rollout
  * with a live step repeats the checks of the dry run, and even that cannot see that a limit has
  * vanished. Nor does it try new budgets (decision/budget/canary.h). */
 static bool
 must_hold(const struct push *push)
 {
-	struct row_rollout_rules rules;
-
-	row_rollout_rules_read(push->plan.rules, &rules);
 	if (push->match != BUNDLES_DIFFER || push->is_candidate || push->args.planned)
 		return false;
 	return push->dry_run.verdict > ROW_VERDICT_PASSED && push->args.approve.len == 0 &&
-	    (push->dry_run.breaks_limit || push->dry_run.harms_member ||
-		!value_defined(push->plan.rules) || rules.shadow_s + rules.canary_s == 0);
+	    (push->dry_run.breaks_limit || push->dry_run.harms_member || !has_live_step(push));
 }
 
 static bool
@@ -566,17 +571,16 @@ describe_same_files(const struct push *push, struct value result)
 		    is_from_source(push) ? value_string(push->active.sha256) : VALUE_UNDEF }));
 }
 
-/* An approval accepts the new sizes, and a rollout judges them on its own evidence. */
+/* An approval accepts the new sizes. A live step judges them on its own evidence, and may never be
+ * promoted, so the earlier peaks stay. */
 static void
 remember_peaks(const struct push *push)
 {
-	const bool counts = push->dry_run.verdict == ROW_VERDICT_PASSED &&
-	    !value_defined(push->plan.rules);
-
-	if (push->args.activate.tag != VALUE_FALSE && push->match == BUNDLES_DIFFER &&
-	    !must_hold(push))
-		recent_peaks_set(&push->service->peaks, push->scope,
-		    counts ? push->dry_run.peaks : VALUE_UNDEF);
+	if (push->args.activate.tag == VALUE_FALSE || push->match != BUNDLES_DIFFER ||
+	    must_hold(push) || has_live_step(push))
+		return;
+	recent_peaks_set(&push->service->peaks, push->scope,
+	    push->dry_run.verdict == ROW_VERDICT_PASSED ? push->dry_run.peaks : VALUE_UNDEF);
 }
 
 static void

@@ -393,6 +393,8 @@ finding_track_peak(const struct comparison *run, struct finding *f)
 	struct value peaks = run->job->peaks;
 	uint64_t before = f->difference.needed;
 	int64_t now_ns = host_now_ns();
+	/* An edit of the spec had its own admission, and may have made this another target. */
+	int64_t since_ns = MAX(now_ns - PEAK_S * NS_PER_S, f->ref.changed.time);
 
 	if (f->difference.results[AFTER] < before)
 		f->peak = (struct peak){ f->ref.key, before, now_ns };
@@ -400,8 +402,7 @@ finding_track_peak(const struct comparison *run, struct finding *f)
 		struct peak peak;
 
 		peak_read(peaks.items[i], &peak);
-		if (str_eq(peak.key, f->ref.key) && peak.time > now_ns - PEAK_S * NS_PER_S &&
-		    peak.replicas > before)
+		if (str_eq(peak.key, f->ref.key) && peak.time > since_ns && peak.replicas > before)
 			f->peak = peak;
 	}
 }

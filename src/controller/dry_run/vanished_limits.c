@@ -814,6 +814,7 @@ kept_ceiling_dropped_by_bundle(const struct rule_comparison *target, enum scope_
 
 struct scheduled_max { /* The values of input.spec.max from one time on. */
 	uint32_t sides[SIDES];
+	uint32_t usual; /* That of the new spec outside all periods. */
 	int64_t at_s;
 };
 
@@ -831,9 +832,9 @@ add_scheduled_max(struct scheduled_maxes *maxes, const struct scale_settings set
 		struct row_target_spec spec;
 
 		row_target_spec_read(specs[side], &spec);
+		max.usual = (uint32_t)MIN(MAX(spec.max, spec.min), SCALE_REPLICAS_MAX);
 		max.sides[side] = schedule_bounds_at(&settings[side].schedule, at_s,
-		    (uint32_t)MIN(spec.min, SCALE_REPLICAS_MAX),
-		    (uint32_t)MIN(MAX(spec.max, spec.min), SCALE_REPLICAS_MAX))
+		    (uint32_t)MIN(spec.min, SCALE_REPLICAS_MAX), max.usual)
 				      .max;
 	}
 	for (size_t i = 0; i < maxes->list.n; i++)
@@ -928,12 +929,14 @@ limit_ended_by_schedule(struct limit_search *search, const struct rule_compariso
 	maxes = find_scheduled_maxes(target, specs, search->probe.tick->tick_ns / NS_PER_S, arena);
 	for (size_t i = 0; i < maxes.list.n && has_fuel(search); i++) {
 		const struct scheduled_max *max = &maxes.list.items[i];
-		const struct spec_edit edit = { search, level,
+		struct spec_edit edit = { search, level,
 			with_max(object, max->sides[BEFORE], arena),
 			with_max(object, max->sides[AFTER], arena), arena };
 		const char *rule = find_limit_ended_by_max(&edit, max->sides[AFTER]);
 
-		if (rule == NULL)
+		/* A limit that only a period has brought in may end with that period. */
+		edit.before = with_max(object, max->usual, arena);
+		if (rule == NULL || find_limit_ended_by_max(&edit, max->sides[AFTER]) == NULL)
 			continue;
 		clock_format_rfc3339(max->at_s * NS_PER_S, time);
 		return arena_printf(arena, "%s at %s, when the schedule makes input.spec.max %u",

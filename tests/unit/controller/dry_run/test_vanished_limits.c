@@ -578,6 +578,30 @@ TEST(pushes_that_collapse_a_target_together_are_held)
 	must(send_bundle(REGION, CEILING "9", ""));
 }
 
+TEST(rollout_does_not_erase_the_earlier_pushes)
+{
+	grant_roles();
+	must(send_spec(TEAM, WEB, RUNS_20, ""));
+	must(send_bundle(TEAM, CEILING "18", ""));
+	must(send_bundle(REGION, CEILING "14",
+	    ",\"rules\":{\"replay\":\"0s\",\"shadow\":\"0s\",\"canary\":\"0s\",\"watch\":\"1m\"}"));
+	assert_int_equal(send_bundle(REGION, CEILING "11", ""), ERR_HELD);
+	must(send_bundle(REGION, CEILING "13", ",\"rules\":{\"shadow\":\"10m\"}"));
+	must(run(REGION, "rollout abort", "\"region\":\"eu\"", STR("")));
+	assert_int_equal(send_bundle(REGION, CEILING "11", ""), ERR_HELD);
+}
+
+TEST(size_before_an_edit_of_the_spec_is_forgotten)
+{
+	grant_roles();
+	must(send_spec(TEAM, WEB, RUNS_20, ""));
+	must(send_bundle(TEAM, CEILING "18", ""));
+	must(send_bundle(REGION, CEILING "14", ""));
+	must(run(TEAM, "target delete", "\"key\":\"" WEB "\"", STR("")));
+	must(send_spec(TEAM, WEB, "'replicas':10", ""));
+	must(send_bundle(REGION, CEILING "9", ""));
+}
+
 #define IF_LARGE " if input.spec.max > 30"
 #define IN_2100_MAX(max) "'schedule':[{'from':'2100-01-01','to':'2100-02-01','max':" max "}]"
 
@@ -596,6 +620,17 @@ TEST(later_period_of_a_teams_schedule_cannot_end_an_outer_limit)
 	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("4") "}", ""));
 	must(send_spec(REGION, WEB, "'settings':{" IN_2100_MAX("30") "}", APPROVE));
 	must(send_spec(TEAM, WEB, TEST_STAGE ",'settings':{" IN_2100_MAX("30") "}", ""));
+}
+
+TEST(team_can_cancel_a_period_that_alone_has_brought_in_an_outer_limit)
+{
+	grant_roles();
+	must(send_spec(TEAM, WEB, "", ""));
+	store_bundle(REGION, CEILING "5 if input.spec.max > 60", "{}");
+	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("70") "}", ""));
+	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("55") "}", ""));
+	must(send_spec(TEAM, WEB, "'settings':{" IN_2100_MAX("70") "}", ""));
+	must(send_spec(TEAM, WEB, "", ""));
 }
 
 TEST(rollout_does_not_excuse_a_dropped_limit_but_a_rollback_does)
