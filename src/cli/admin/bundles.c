@@ -78,7 +78,7 @@ describe_active(const struct call *call, const struct row_active *active, struct
 {
 	const char *scope = scope_describe(call->arena, selected_scope(call));
 
-	if (active->known)
+	if (active->version != 0) /* A first rollout has a row without a version. */
 		buf_printf(out, "Version %" PRIu64 " is active in %s.\n", active->version, scope);
 	else
 		buf_printf(out, "No bundle is active in %s. Those of other scopes still apply.\n",

@@ -479,8 +479,8 @@ cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 			return err_set(diag, ERR_REFUSED,
 			    "member %" PRIu64 " was seen %" PRId64
 			    " ms ago, and its data would be lost. Recover on the member with the "
-			    "newest data. If that is this one, stop the other first",
-			    member->id, member->contact_ms);
+			    "newest data. If that is this one, stop the other first, and wait %d s",
+			    member->id, member->contact_ms, RECENT_CONTACT_MS / 1000);
 	}
 	if (status.n_members < 2 || cluster_is_rejoining(cluster))
 		return err_set(diag, ERR_REFUSED, "%s",
