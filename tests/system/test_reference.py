@@ -212,6 +212,9 @@ def test_alias_or_title_shows_the_topic(words, title):
         ("rollback", "rollout"),
         ("disk space", "sizing"),
         ("log level", "logging"),
+        ("stop scaling", "overrides"),
+        ("undo push", "rollout"),
+        ("too many replicas", "troubleshooting"),
     ],
 )
 def test_search_shows_the_best_section_first(query, topic):
