@@ -24,6 +24,8 @@ struct counter_step {
 	bool is_proxy; /* It may restart between any two samples, as HAProxy does at a reload. */
 };
 
+enum { COUNTER_LEVELS = 8 };
+
 struct counter_trend { /* Zero-initialize it. */
 	double rate; /* The last plausible increase per second. */
 	double peak_rate; /* The highest recent one. It fades with each step. */
@@ -47,6 +49,11 @@ struct counter_trend { /* Zero-initialize it. */
 		bool has_fallen; /* The counter has fallen since it had that value. */
 		unsigned n_returns, steps; /* The leaps back to it, and the steps since the last. */
 	} record;
+
+	struct counter_level { /* A value that a proxy's counter has left by a jump, or 0. */
+		double value;
+		double elapsed_s; /* Since its sample. */
+	} levels[COUNTER_LEVELS];
 
 	bool is_mixed; /* It ends when the counter has not fallen for 20 steps. */
 };

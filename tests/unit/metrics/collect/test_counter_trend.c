@@ -90,6 +90,45 @@ TEST(several_processes_stay_mixed)
 	}
 }
 
+/* The proxies have 50 calls per second each. Only the first one answers the first `n_alone` scrapes.
+ * Returns the share of the runs that accept 20 times their rate, or do not end as mixed. */
+static double
+misread_share(struct run start, const double ages_s[2], bool take_turns, unsigned n_alone)
+{
+	unsigned n = 0;
+
+	for (start.random = 1; start.random <= SEEDS; start.random++) {
+		struct run run = start;
+		bool is_too_high = false;
+
+		for (unsigned i = 0; i < n_alone + 64; i++) {
+			unsigned proxy = take_turns ? i % 2 : uniform(&run) < 0.5;
+			double age_s = ages_s[i < n_alone ? 0 : proxy] + i * run.interval_s;
+
+			sample(&run, 50 * MAX(age_s, 0));
+			is_too_high |= !run.trend.is_mixed && run.trend.rate > 20 * 100;
+		}
+		n += is_too_high || !run.trend.is_mixed;
+	}
+	return n / (double)SEEDS;
+}
+
+TEST(two_proxies_make_no_surge_and_are_mixed)
+{
+	for (double interval_s = 1; interval_s <= 16; interval_s *= 4) {
+		const struct run run = { .interval_s = interval_s, .is_proxy = true };
+		const double old_s[] = { 86400, 20000 }, similar_s[] = { 3600, 5000 };
+		const double joining_s[] = { 86400, -30 * interval_s };
+
+		for (int take_turns = 0; take_turns < 2; take_turns++) {
+			assert_true(misread_share(run, old_s, take_turns, 0) < 0.01);
+			assert_true(misread_share(run, old_s, take_turns, 30) < 0.01);
+			assert_true(misread_share(run, similar_s, take_turns, 0) < 0.01);
+			assert_true(misread_share(run, joining_s, take_turns, 30) < 0.01);
+		}
+	}
+}
+
 TEST(first_fall_among_even_workers_is_refused)
 {
 	struct run run = { .interval_s = 15 };
@@ -184,6 +223,18 @@ TEST(proxy_that_reloads_several_times_a_minute_is_not_mixed)
 			assert_true(doubted_share(run, periods_s[i], false) < 0.001);
 			assert_true(doubted_share(run, periods_s[i], true) < 0.001);
 		}
+	}
+}
+
+TEST(surge_at_a_proxy_counts_at_once_even_after_a_reload)
+{
+	for (int reloads = 0; reloads < 2; reloads++) {
+		struct run run = { .interval_s = 1, .is_proxy = true };
+
+		for (int i = 0; i < 30; i++)
+			sample(&run, reloads && i >= 26 ? 50 * (i - 26) : 1e6 + 50 * i);
+		sample(&run, run.last + 5000);
+		assert_int_equal(run.n_mixed + run.n_refused, 0);
 	}
 }
 
