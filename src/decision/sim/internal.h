@@ -190,10 +190,13 @@ struct worker_second {
 		double share, mean_s; /* The calls that wait, and their mean wait. */
 	} brief_wait;
 	double service_s; /* The mean time of a call without its wait. */
-	struct broken_replica {
-		uint64_t serial; /* 0 if there is none. */
-		double share; /* Of its calls, which it fails at once. */
-		double failed; /* Those calls in this second. */
+	struct {
+		struct broken_replica {
+			uint64_t serial;
+			double share; /* Of its calls, which it fails at once. */
+		} replicas[SIM_SCENARIO_EVENTS_MAX];
+		size_t n;
+		double failed; /* Those calls of all of them in this second. */
 	} broken;
 	double swamped; /* The oldest replicas, which have a backlog of their own. */
 	double no_metrics, scrape_delay_s; /* As in the scenario's events. */

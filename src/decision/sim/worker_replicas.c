@@ -26,7 +26,7 @@ struct worker_replicas {
 };
 
 struct weights { /* A replica's shares of a step, or their sums over all replicas. */
-	double good, failed, time;
+	double good, failed, time, broken;
 };
 
 struct worker_replicas *
@@ -47,6 +47,15 @@ worker_replicas_free(struct worker_replicas *r)
 	mem_free(r);
 }
 
+static double
+broken_share(const struct worker_second *second, uint64_t serial)
+{
+	for (size_t i = 0; i < second->broken.n; i++)
+		if (second->broken.replicas[i].serial == serial)
+			return second->broken.replicas[i].share;
+	return 0;
+}
+
 /* `position` counts the ready replicas, from the oldest. */
 static struct weights
 get_weights(const struct worker_second *second, const struct replica_group *g, uint64_t serial,
@@ -54,17 +63,17 @@ get_weights(const struct worker_second *second, const struct replica_group *g, u
 {
 	double speed = worker_fleet_speed(second->fleet, g);
 	bool takes_turns = second->fleet->scenario->round_robin != 0;
-	double calls = (takes_turns ? 1 : speed) *
-	    (serial == second->broken.serial ? 1 - second->broken.share : 1);
+	double broken = broken_share(second, serial);
+	double calls = (takes_turns ? 1 : speed) * (1 - broken);
 
 	if (position < second->swamped)
-		return (struct weights){ .failed = 1 };
+		return (struct weights){ .failed = 1, .broken = broken };
 	return (struct weights){ calls, second->swamped > 0 ? 0 : calls / (speed * speed),
-		calls / speed };
+		calls / speed, broken };
 }
 
 static struct replica_counts
-draw_counts(struct worker_replicas *r, struct weights own, struct weights all, bool is_broken)
+draw_counts(struct worker_replicas *r, struct weights own, struct weights all)
 {
 	double good = own.good == 0 ? 0 : sim_draw_poisson(&r->rng, r->good * own.good / all.good);
 	double failed = own.failed == 0 || r->failed == 0 ?
@@ -72,7 +81,7 @@ draw_counts(struct worker_replicas *r, struct weights own, struct weights all, b
 	    sim_draw_poisson(&r->rng, r->failed * own.failed / all.failed);
 	double time_s = 0;
 
-	failed += is_broken ? round(r->broken_failed) : 0;
+	failed += own.broken > 0 ? round(r->broken_failed * (own.broken / all.broken)) : 0;
 	if (good > 0)
 		time_s = r->good_s / r->good * (own.time / own.good) / (all.time / all.good) *
 		    (good + DURATION_SPREAD * sqrt(good) * sim_draw_normal(&r->rng));
@@ -108,15 +117,15 @@ deal(struct worker_replicas *r, int64_t end_s, const struct worker_second *secon
 
 		for (unsigned i = 0; worker_fleet_next_ready(f, &at); i++) {
 			struct weights own = get_weights(second, at.group, at.serial, i);
-			bool is_broken = at.serial == second->broken.serial;
 
 			if (pass == 0)
 				all = (struct weights){ all.good + own.good,
-					all.failed + own.failed, all.time + own.time };
+					all.failed + own.failed, all.time + own.time,
+					all.broken + own.broken };
 			else
 				record(r,
 				    (struct dealt_calls){
-					end_s, at.serial, draw_counts(r, own, all, is_broken) },
+					end_s, at.serial, draw_counts(r, own, all) },
 				    reporter);
 		}
 	}
