@@ -244,17 +244,17 @@ burst_read(struct value list, struct burst *b)
 	b->is_of_cpu = list.len > 4 && number(&list.items[4], 1) != 0;
 }
 
-enum { REPLACEMENT_FIELDS = 12 };
+enum { REPLACEMENT_FIELDS_MIN = 12 };
 
 /* Encodes the replacement as an array, in the order in which replacement_read() has its fields. */
 static void
 add_replacement(struct builder *builder, const struct replacement *r)
 {
-	struct value items[REPLACEMENT_FIELDS] = { VALUE_NIL, value_int(r->phase),
-		value_int(r->since_ns), value_int(r->failing_ns), value_int(r->started_ns),
-		value_int(r->removed_ns), value_int(r->obstacle), value_int(r->failure),
-		value_int(r->size), value_int(r->is_slow), value_int(r->is_foreign),
-		value_int(r->fails_some) };
+	struct value items[] = { VALUE_NIL, value_int(r->phase), value_int(r->since_ns),
+		value_int(r->failing_ns), value_int(r->started_ns), value_int(r->removed_ns),
+		value_int(r->obstacle), value_int(r->failure), value_int(r->size),
+		value_int(r->is_slow), value_int(r->is_foreign), value_int(r->fails_some),
+		value_int(r->was_one_of_two) };
 
 	if (r->since_ns == 0 && r->failing_ns == 0)
 		return;
@@ -266,7 +266,7 @@ add_replacement(struct builder *builder, const struct replacement *r)
 static void
 replacement_read(struct value list, struct replacement *r)
 {
-	if (list.tag != VALUE_ARRAY || list.len < REPLACEMENT_FIELDS ||
+	if (list.tag != VALUE_ARRAY || list.len < REPLACEMENT_FIELDS_MIN ||
 	    list.items[0].tag != VALUE_STRING)
 		return;
 	if (replica_name_is_valid(value_str(list.items[0])))
@@ -283,6 +283,7 @@ replacement_read(struct value list, struct replacement *r)
 	r->is_slow = number(&list.items[9], 1) != 0;
 	r->is_foreign = number(&list.items[10], 1) != 0;
 	r->fails_some = number(&list.items[11], 1) != 0;
+	r->was_one_of_two = list.len > 12 && number(&list.items[12], 1) != 0;
 }
 
 /* Encodes one number per built-in measure, unless all are 0. */

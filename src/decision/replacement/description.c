@@ -94,6 +94,22 @@ describe_share(struct arena *arena, const struct replica_counts *counts)
 	return percent == 0 ? "under 1%" : arena_printf(arena, "%.0f%%", MIN(percent, 99.0));
 }
 
+/* Describes the first `n` listed replicas. */
+static const char *
+describe_failing(const struct target_ctx *d, size_t n, const struct replica_counts *peers)
+{
+	const struct replica_summary *calls = &d->replica_calls;
+	struct arena *arena = d->object.arena;
+	const char *names = "";
+
+	for (size_t i = 0; i < n; i++)
+		names = arena_printf(arena, "%s%s" STR_FMT, names, i == 0 ? "" : ", ",
+		    STR_ARG(calls->listed[i].name));
+	return arena_printf(arena, "The replicas %s fail most of their calls, and the other %s %s.",
+	    names, describe_peers(arena, calls->n_replicas - (uint32_t)n),
+	    describe_share(arena, peers));
+}
+
 static const char *
 describe_replica(const struct target_ctx *d)
 {
@@ -101,6 +117,8 @@ describe_replica(const struct target_ctx *d)
 	const struct outlier *o = &d->replacement.outlier;
 	struct arena *arena = d->object.arena;
 
+	if (s->phase != REPLACEMENT_SETTLING && o->is_one_of_two && o->kind == OUTLIER_FAILS)
+		return describe_failing(d, 2, &o->peers);
 	if (s->phase == REPLACEMENT_SETTLING || !str_eq_c(o->replica.name, s->name))
 		return arena_printf(arena, "One replica, %s, %s.", s->name,
 		    s->is_slow ? "was far slower than the others" : "failed most of its calls");
@@ -119,25 +137,18 @@ static struct replacement_report
 describe_several(const struct target_ctx *d)
 {
 	const struct replica_summary *calls = &d->replica_calls;
-	struct arena *arena = d->object.arena;
 	struct replacement_report report = { .has_failing = outlier_any_fails(calls) };
 	struct replica_counts peers;
 	size_t n = outlier_count_failing(calls, &peers);
-	const char *names = "";
 
 	if (d->replacement.state.failure == OBSTACLE_FAILS_TOO && report.has_failing)
 		report = (struct replacement_report){ "Several replicas fail most of their calls.",
 			"The last replacement was broken too, so every new replica may be." };
 	else if (n >= 2 && !symptom_is_overload(d->in.capacity.symptom))
-		report.action = "Regent replaces a replica only if all of its peers are well.";
-	if (report.action == NULL || n < 2)
-		return report;
-	for (size_t i = 0; i < n; i++)
-		names = arena_printf(arena, "%s%s" STR_FMT, names, i == 0 ? "" : ", ",
-		    STR_ARG(calls->listed[i].name));
-	report.replica = arena_printf(arena,
-	    "The replicas %s fail most of their calls, and the other %s %s.", names,
-	    describe_peers(arena, calls->n_replicas - (uint32_t)n), describe_share(arena, &peers));
+		report.action =
+		    "Regent replaces at most two, and only if at least two others are well.";
+	if (report.action != NULL && n >= 2)
+		report.replica = describe_failing(d, n, &peers);
 	return report;
 }
 
@@ -158,12 +169,16 @@ replacement_describe(const struct target_ctx *d)
 		return (struct replacement_report){ .has_suspect = true };
 	if (s->obstacle != OBSTACLE_NONE)
 		return (struct replacement_report){ describe_replica(d),
-			arena_printf(d->object.arena, "Regent cannot replace it, because %s.",
+			arena_printf(d->object.arena, "Regent cannot replace %s, because %s.",
+			    d->replacement.outlier.is_one_of_two ? "them" : "it",
 			    describe_obstacle(d)),
 			false };
 	/* The other replicas fail too, so this one is no longer the cause. */
-	if (!outlier_peers_are_well(&d->replica_calls, str_from_c(s->name)))
+	if (!replacement_covers_failures(d))
 		return (struct replacement_report){ 0 };
+	if (d->replacement.outlier.is_one_of_two && s->phase != REPLACEMENT_SETTLING)
+		return (struct replacement_report){ describe_replica(d),
+			"Regent is replacing one after the other.", true };
 	return (struct replacement_report){ describe_replica(d), actions[s->phase], true,
 		s->phase == REPLACEMENT_SETTLING };
 }

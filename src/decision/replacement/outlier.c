@@ -12,7 +12,9 @@
  *    traffic a steady share of errors often falls on one of them.
  * 3. A replica that serves as many calls as its peers is not broken, however many more it fails.
  *    Those come from a client that sticks to it. Likewise, one that is slow under more calls than
- *    its peers get is a hot spot. */
+ *    its peers get is a hot spot.
+ * 4. Two failing replicas are outliers if each would be one without the other, and at least as many
+ *    are well. A summary lists only the three worst, so it cannot tell three from a whole zone. */
 #include "decision/replacement/outlier.h"
 
 #include <math.h>
@@ -23,6 +25,7 @@ enum {
 	FAILURES_MIN = 5,
 	CALLS_MIN = 10, /* For a mean time, and for the peers. */
 	PEER_FAILURES_MIN = 3, /* Fewer say nothing about one peer. */
+	PAIR_REPLICAS_MIN = 4,
 };
 #define MOST 0.5
 #define SOME 0.05
@@ -128,8 +131,8 @@ is_slow(const struct replica_summary *s, size_t i, const struct outlier *o, bool
 	return is_known || !rule_acts(CONTROL_RULE_OUTLIER_BY_CHANCE, own->timed < CALLS_MIN);
 }
 
-struct outlier
-outlier_find(const struct replica_summary *s, struct str known)
+static struct outlier
+find_single(const struct replica_summary *s, struct str known)
 {
 	struct outlier weaker = { .kind = OUTLIER_NONE };
 
@@ -156,6 +159,48 @@ outlier_find(const struct replica_summary *s, struct str known)
 			weaker = o;
 	}
 	return weaker;
+}
+
+static struct replica_summary
+without_listed(const struct replica_summary *s, size_t i)
+{
+	struct replica_summary rest = *s;
+
+	rest.n_replicas--;
+	rest.n_listed--;
+	memmove(rest.listed + i, rest.listed + i + 1, (rest.n_listed - i) * sizeof(*rest.listed));
+	return rest;
+}
+
+/* Judges the two replicas with the highest shares of failures. */
+static struct outlier
+find_pair(const struct replica_summary *s, struct str known)
+{
+	struct outlier pair[2], *first;
+
+	if (s->n_listed < ARRAY_LEN(pair) || s->n_replicas < PAIR_REPLICAS_MIN)
+		return (struct outlier){ .kind = OUTLIER_NONE };
+	for (size_t i = 0; i < ARRAY_LEN(pair); i++) {
+		struct replica_summary rest = without_listed(s, 1 - i);
+
+		pair[i] = find_single(&rest, known);
+		if (pair[i].kind == OUTLIER_IS_SLOW ||
+		    !str_eq(pair[i].replica.name, s->listed[i].name))
+			return (struct outlier){ .kind = OUTLIER_NONE };
+	}
+	first = &pair[str_eq(pair[1].replica.name, known)];
+	first->is_one_of_two = true;
+	if (pair[0].kind != pair[1].kind)
+		first->kind = OUTLIER_FAILS_SOME;
+	return *first;
+}
+
+struct outlier
+outlier_find(const struct replica_summary *s, struct str known)
+{
+	struct outlier single = find_single(s, known);
+
+	return single.kind != OUTLIER_NONE ? single : find_pair(s, known);
 }
 
 bool

@@ -1,5 +1,5 @@
-/* Outlier detection: finds the one replica that fails most of its calls, or is many times slower,
- * while its peers are well. The functions are pure. */
+/* Outlier detection: finds a replica that fails most of its calls, or is many times slower, while
+ * its peers are well. Two can fail at once. The functions are pure. */
 #pragma once
 
 #include "metrics/replica/replica_calls.h"
@@ -18,10 +18,11 @@ struct outlier {
 	struct replica_calls replica; /* It borrows the summary's names. */
 	struct replica_counts peers;
 	uint32_t n_peers;
+	bool is_one_of_two; /* Another replica fails too, and does not count as a peer. */
 };
 
 /* Returns the outlier of `summary`. The replica `known` has been one already, and needs fewer calls
- * to remain one. That name may be empty. */
+ * to remain one. It also comes first of two. That name may be empty. */
 struct outlier outlier_find(const struct replica_summary *summary, struct str known);
 
 /* Returns true if few calls fail on the replicas other than `name`, or if the summary is empty. */

@@ -3,7 +3,7 @@
  * The rules, and why they are right:
  *
  * 1. The new replica comes first, so a wrong judgment costs only a restart. One in ten minutes
- *    bounds what a client can cause.
+ *    bounds what a client can cause. Only the second of two that broke together follows at once.
  * 2. Nothing starts until the actuator has found the replica, and no rule blocks its removal. The
  *    scale-in would otherwise remove a healthy one, or none.
  * 3. Steps are withheld only while a replacement is under way or about to begin. They dilute the
@@ -103,9 +103,22 @@ is_failed_replacement(const struct target_ctx *d)
 	bool is_replacement = is_found(d) && is_new(d) &&
 	    r->ready_ns <= s->removed_ns + S_TO_NS(AGE_ERROR_S);
 
-	if (!is_replacement || s->since_ns > s->removed_ns + S_TO_NS(INTERVAL_S))
+	if (s->since_ns > s->removed_ns + S_TO_NS(INTERVAL_S))
 		return false;
-	return !s->is_slow || !is_warming_up(d);
+	/* One of two has gone, and two are broken again. */
+	if (s->was_one_of_two && r->outlier.is_one_of_two)
+		return true;
+	return is_replacement && (!s->is_slow || !is_warming_up(d));
+}
+
+static bool
+must_await_interval(const struct target_ctx *d)
+{
+	const struct target_replacement *r = &d->replacement;
+	bool is_second = r->state.was_one_of_two && !r->outlier.is_one_of_two;
+
+	return !is_second && r->state.started_ns != 0 &&
+	    !has_passed(d, r->state.started_ns, INTERVAL_S);
 }
 
 static bool
@@ -174,8 +187,7 @@ find_obstacle_to_start(const struct target_ctx *d)
 		return OBSTACLE_WARMING_UP;
 	if (may_have_backlog(d))
 		return OBSTACLE_BACKLOG;
-	if (rule_acts(CONTROL_RULE_REPLACEMENT_INTERVAL,
-		r->state.started_ns != 0 && !has_passed(d, r->state.started_ns, INTERVAL_S)))
+	if (rule_acts(CONTROL_RULE_REPLACEMENT_INTERVAL, must_await_interval(d)))
 		return OBSTACLE_INTERVAL;
 	return are_all_ready(in) ? OBSTACLE_NONE : OBSTACLE_UNREADY;
 }
@@ -262,6 +274,7 @@ static void
 abandon(struct target_ctx *d, enum replacement_obstacle failure)
 {
 	d->replacement.state.failure = failure;
+	d->replacement.state.was_one_of_two = false;
 	enter(d, REPLACEMENT_NAMED);
 	follow_outlier(d);
 }
@@ -360,10 +373,26 @@ advance(struct target_ctx *d)
 	if (s->phase == REPLACEMENT_IDLE && has_passed(d, s->since_ns, INTERVAL_S)) {
 		s->since_ns = s->started_ns = s->removed_ns = 0;
 		s->failure = OBSTACLE_NONE;
+		s->was_one_of_two = false;
 	}
 }
 
 /* Steps */
+
+bool
+replacement_covers_failures(const struct target_ctx *d)
+{
+	const struct target_replacement *r = &d->replacement;
+
+	/* A replica that breaks during a replacement must wait for the interval. */
+	if (r->outlier.is_one_of_two && str_eq_c(r->outlier.replica.name, r->state.name))
+		return r->state.phase < REPLACEMENT_STARTING || r->state.was_one_of_two;
+	/* The calls of the first of two can leave the summary before its replacement has ended. */
+	if (r->state.was_one_of_two && r->outlier.kind == OUTLIER_FAILS &&
+	    !r->outlier.is_one_of_two)
+		return true;
+	return outlier_peers_are_well(&d->replica_calls, str_from_c(r->state.name));
+}
 
 /* Returns true if a replacement will end the symptom, so that no step is needed. */
 static bool
@@ -372,8 +401,7 @@ is_curing(const struct target_ctx *d)
 	const struct replacement *s = &d->replacement.state;
 	enum replacement_obstacle obstacle;
 
-	if (s->phase == REPLACEMENT_IDLE ||
-	    !outlier_peers_are_well(&d->replica_calls, str_from_c(s->name)))
+	if (s->phase == REPLACEMENT_IDLE || !replacement_covers_failures(d))
 		return false;
 	/* The rules have not been evaluated yet, so the last tick must answer for a hold. A ceiling
 	 * that still holds would allow no step either. */
@@ -465,6 +493,7 @@ target_commit_replacement(struct target_ctx *d, const struct scale_decision *dec
 			s->size = in->replacement.floor;
 			s->started_ns = in->tick_ns;
 			s->removed_ns = 0;
+			s->was_one_of_two = d->replacement.outlier.is_one_of_two;
 			enter(d, REPLACEMENT_STARTING);
 		}
 	} else if (in->replacement.removal_reason != NULL && decision->desired < in->desired) {

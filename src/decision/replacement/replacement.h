@@ -17,6 +17,8 @@ void target_set_replacement_limit(struct target_ctx *target);
 /* Advances the phase if `decision` has followed that limit, and stores the state. */
 void target_commit_replacement(struct target_ctx *target, const struct scale_decision *decision);
 
+/* Returns true if the replicas are well, apart from the suspected one and one that follows it. */
+bool replacement_covers_failures(const struct target_ctx *target);
 /* Returns the name for the status, or NULL. */
 const char *target_victim(const struct target_ctx *target);
 

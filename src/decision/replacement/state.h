@@ -41,6 +41,7 @@ struct replacement {
 	uint32_t size; /* With both the replica and its replacement. */
 	bool is_slow; /* Otherwise the replica fails its calls. */
 	bool fails_some; /* It is suspected, but does not fail most of its calls yet. */
+	bool was_one_of_two; /* The last replacement began while another replica was broken too. */
 	bool is_foreign; /* Its name is an address on another host than the actuator's. */
 	char name[REPLICA_NAME_MAX + 1]; /* Empty in IDLE. */
 };

@@ -52,6 +52,25 @@ def test_broken_replica_is_replaced_without_a_step(
     assert max(each["after"] for each in changes) <= 6, changes
 
 
+@pytest.mark.parametrize(
+    "keys, target",
+    [
+        ({"arrivals": 1}, TARGET),
+        ({"round_robin": 1, "tries": 3}, TARGET),
+        ({"scrape_interval": "15s", "server_metrics": 1}, TARGET | {"histogram": "calls"}),
+    ],
+)
+def test_two_broken_replicas_are_replaced_in_turn_without_a_step(
+    tmp_path: pathlib.Path, keys: dict, target: dict
+) -> None:
+    events = [{"from": f"{BROKEN_S}s", "instance": each, "fails": 1} for each in (2, 3)]
+    changes = simulate(tmp_path, target, events=events, load=30, **keys)
+    removals = [each for each in changes if "is removed now" in each["reason"]]
+    assert len(removals) == 2, changes
+    assert removals[1]["at_s"] <= BROKEN_S + 2 * (STARTUP_S + 100), changes
+    assert max(each["after"] for each in changes) <= 6, changes
+
+
 @pytest.mark.parametrize("broken_s", range(300, 315, 4))
 def test_step_waits_until_a_mean_over_a_minute_shows_the_broken_replica(
     tmp_path: pathlib.Path, broken_s: int

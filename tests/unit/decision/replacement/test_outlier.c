@@ -54,10 +54,23 @@ TEST(no_replica_is_named_while_peers_fail_too)
 {
 	assert_int_equal(KIND({ 50, 50 }, { 50, 50 }, { 50, 50 }), OUTLIER_NONE);
 	assert_int_equal(KIND({ 50, 50 }, { 50, 10, 100 }, { 50, 10, 100 }), OUTLIER_NONE);
-	/* The second one hardly shows in the sum of eleven peers. */
-	assert_int_equal(KIND({ 50, 50 }, { 50, 40, 100 }, WELL, WELL, WELL, WELL, WELL, WELL, WELL,
-			     WELL, WELL, WELL),
+	/* The third one hardly shows in the sum of eleven peers. */
+	assert_int_equal(KIND({ 50, 50 }, { 50, 50 }, { 50, 40, 100 }, WELL, WELL, WELL, WELL, WELL,
+			     WELL, WELL, WELL, WELL, WELL),
 	    OUTLIER_NONE);
+}
+
+TEST(two_failing_replicas_are_outliers_if_as_many_are_well)
+{
+	struct outlier o = FIND_KNOWN("c", WELL, { 50, 50 }, { 50, 40, 100 }, WELL);
+
+	assert_int_equal(o.kind, OUTLIER_FAILS);
+	assert_true(o.is_one_of_two);
+	assert_true(str_eq_c(o.replica.name, "c"));
+	assert_int_equal(o.n_peers, 2);
+	assert_int_equal(KIND(WELL, WELL, { 50, 50 }, { 50, 20, 100 }), OUTLIER_FAILS_SOME);
+	assert_int_equal(KIND(WELL, { 50, 50 }, { 50, 50 }), OUTLIER_NONE);
+	assert_int_equal(KIND(WELL, WELL, { 550, 500, 100 }, { 550, 500, 100 }), OUTLIER_NONE);
 }
 
 TEST(sticky_client_makes_no_outlier)

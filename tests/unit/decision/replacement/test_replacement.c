@@ -382,18 +382,52 @@ TEST(broken_replacement_is_named_at_once)
 	fixture_fini(&w.f);
 }
 
-TEST(several_broken_replicas_are_named_if_the_others_are_well)
+TEST(two_broken_replicas_are_replaced_in_turn_and_a_third_waits)
 {
 	struct world w;
 
 	begin(&w, NULL, USUAL, FAILS);
 	w.replicas[2].fault = FAILS;
-	run(&w, 60);
+	w.offers_step = true;
+	run(&w, 20);
 	assert_string_equal(w.f.result.replacement.replica,
 	    "The replicas web-1, web-2 fail most of their calls, and the other two none.");
+	assert_true(w.f.result.replacement.is_replacing);
+	run(&w, 70);
+	assert_false(runs(&w, "web-1"));
+	assert_false(runs(&w, "web-2"));
+	assert_int_equal(w.peak, 5);
+	w.offers_step = false;
+	w.replicas[0].fault = FAILS;
+	run(&w, 120);
+	assert_only_named(&w, "web-0", "ten minutes");
+	fixture_fini(&w.f);
+}
+
+TEST(broken_replacement_of_one_of_two_stops_further_ones)
+{
+	struct world w;
+
+	begin(&w, NULL, USUAL, FAILS);
+	w.replicas[2].fault = w.new_fault = FAILS;
+	run(&w, 1500);
+	assert_int_equal(w.n_created, 5);
+	assert_only_named(&w, "web-2", "broken too");
+	fixture_fini(&w.f);
+}
+
+TEST(several_broken_replicas_are_named_if_the_others_are_well)
+{
+	struct world w;
+
+	begin(&w, NULL, USUAL, FAILS);
+	w.replicas[2].fault = w.replicas[3].fault = FAILS;
+	run(&w, 60);
+	assert_string_equal(w.f.result.replacement.replica,
+	    "The replicas web-1, web-2, web-3 fail most of their calls, and the other one none.");
 	assert_false(w.f.result.replacement.is_replacing);
 	assert_int_equal(w.peak, 4);
-	w.replicas[0].fault = w.replicas[3].fault = FAILS;
+	w.replicas[0].fault = FAILS;
 	run(&w, 20);
 	assert_null(w.f.result.replacement.replica);
 	fixture_fini(&w.f);
