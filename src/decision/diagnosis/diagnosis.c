@@ -321,7 +321,7 @@ is_capped(const struct tick_result *result)
 
 	if (result->guard == NULL)
 		return false;
-	/* A budget is named only if it has cut the count, which a floor or a guard may have raised. */
+	/* A budget is named only if it has cut the count, which a floor may have raised. */
 	if (strcmp(result->guard, "budget") == 0)
 		return true;
 	if (result->proposed <= result->desired)
