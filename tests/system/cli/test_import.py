@@ -222,7 +222,10 @@ def test_only_what_a_user_has_stated_outlasts_emulate(behavior, stated):
             "delete settings.emulate and settings.scaleUp.stabilization.",
         ),
         (scaled_object({**CPU, "type": "memory"}), None),
-        (scaled_object({**CPU, "metadata": {"value": "50", "containerName": "app"}}), None),
+        (
+            scaled_object({**CPU, "metadata": {"value": "50", "containerName": "app"}}),
+            "delete settings.emulate.",
+        ),
     ],
 )
 def test_step_to_a_surge_is_named_for_a_goal_for_cpu(source, step):
