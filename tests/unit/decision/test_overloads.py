@@ -65,6 +65,21 @@ def test_cold_replicas_behind_a_hidden_queue_get_at_most_three_times_the_need(tm
     assert peak(result) <= 3 * 9 and not find(result, "did not help")
 
 
+@pytest.mark.parametrize("source", ["agent", "proxy's histogram", "own histogram"])
+def test_service_that_was_never_healthy_follows_its_load_during_the_pause(tmp_path, source):
+    """The database is saturated from the start. It recovers when the load triples."""
+    events = event(480, begin_s=0, bottleneck=60), event(begin_s=480, load=3)
+    result = run(tmp_path, source, *events, duration="12m", to="12m", **{"from": "10m"})
+    assert find(result, "did not help") and result["good"] >= 0.98
+
+
+def test_calls_that_only_a_step_reveals_are_no_rise_of_the_load(tmp_path):
+    """Calls hang from the start, and the service counts only those that get a worker."""
+    result = run(tmp_path, "own histogram", event(begin_s=0, hangs=1))
+    sizes = [d["after"] for d in find(result, "so it is undone")]
+    assert len(sizes) == 2 and max(sizes) <= 1.5 * SERVICE["instances"]
+
+
 @pytest.mark.parametrize("source", SOURCES)
 def test_fourfold_load_with_retries_keeps_its_step(tmp_path, source):
     """No call succeeds until the size covers all three tries."""
