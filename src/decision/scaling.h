@@ -13,7 +13,7 @@
  * Invariants, which guards/guard_chain.c and limits/limits.c assert (base/invariant.h):
  * 1. A decision is within the input's `min` and `max`. Only an outer scope's budget or an
  *    unbounded override can leave them.
- * 2. Without evidence, only a limit or the end of a floor removes a replica.
+ * 2. Without evidence, only a limit, the end of a floor or the undo of a trial removes a replica.
  * 3. The guards' count differs from the count at the start of the period by no more than the
  *    rate limits allow. Additions and removals are netted, as in the Kubernetes HPA.
  * 4. Apart from the undo of a trial and the end of a floor, the guards return

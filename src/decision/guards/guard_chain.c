@@ -210,6 +210,14 @@ get_cause(const struct scale_input *in, const struct scale_decision *d, const ch
 	return d->desired == d->raw ? "" : last;
 }
 
+/* Returns true if the count removes only replicas of a step that has not helped. That verdict may
+ * rest on scrapes that time out, which leave no other evidence. */
+static bool
+is_undo(const struct guard_ctx *g)
+{
+	return g->memory->trial.phase == TRIAL_UNDOING && g->n >= g->memory->trial.from;
+}
+
 /* Returns true if `guard` has only moved the count from `before` toward the current decision, or is
  * one of those that may do more. */
 static bool
@@ -263,7 +271,7 @@ run_guards(struct guard_ctx *g, struct scale_decision *d, const char **trace)
 			trace[d->n_trace++] = arena_printf(g->arena, "%s %u (%s)", guards[i].name,
 			    g->n, g->reason);
 	}
-	INVARIANT(g->n >= g->input->desired || g->is_floor_end ||
+	INVARIANT(g->n >= g->input->desired || g->is_floor_end || is_undo(g) ||
 	    !evidence_is_absent(&g->input->evidence));
 	INVARIANT(is_within_rates(g));
 }

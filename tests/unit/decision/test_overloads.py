@@ -80,6 +80,13 @@ def test_calls_that_only_a_step_reveals_are_no_rise_of_the_load(tmp_path):
     assert len(sizes) == 2 and max(sizes) <= 1.5 * SERVICE["instances"]
 
 
+def test_step_is_undone_while_the_scrapes_time_out(tmp_path):
+    """A saturated database stalls the scrapes at every size, so no other metric arrives."""
+    keys = {"queued_scrapes": 1, "round_robin": 1, "max_queue_time": "60s"}
+    result = run(tmp_path, "own histogram", event(1200, begin_s=300, bottleneck=20), **keys)
+    assert find(result, "so it is undone")[0]["at_s"] < 1500
+
+
 @pytest.mark.parametrize("source", SOURCES)
 def test_fourfold_load_with_retries_keeps_its_step(tmp_path, source):
     """No call succeeds until the size covers all three tries."""
