@@ -44,6 +44,8 @@ const struct format_addition format_additions[] = {
 	{ 2, "command.release_target.parked" },
 	{ 2, "target!max" }, /* A dependency that Regent does not scale. */
 	{ 2, "rego.input.slow_dependencies" },
+	{ 2, "rego.regent.scaling.cpu_goals" },
+	{ 2, "rego.regent.scaling.cpu_surge_goals" },
 	{ 2, "target.settings.replace_broken_replicas" },
 	{ 0, NULL },
 };
