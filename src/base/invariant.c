@@ -6,5 +6,7 @@ bool invariants_enabled = true;
 void
 invariants_disable_in_production(void)
 {
-	invariants_enabled = __has_feature(address_sanitizer) || __has_feature(thread_sanitizer);
+#if !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer)
+	invariants_enabled = false;
+#endif
 }
