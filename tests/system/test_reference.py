@@ -148,7 +148,7 @@ def test_section_is_a_topic_in_every_form():
     assert sorted(name for name, _, _ in marked) == sorted(SECTION_TOPICS)
     for name, page, title in marked:
         text = run_regent("help", name).out
-        assert f"{title}\n{'-' * len(title)}\n" in text and "\n===" not in text, name
+        assert f"{title}\n{'=' * len(title)}\n" in text, name
         assert text.endswith(f"This is a section of: regent help {page}\n"), name
         man_page = run_regent("help", name, "--man").out
         assert man_page.startswith(f".TH regent\\-{name} 7") and f"\\-{page} (7)" in man_page
@@ -290,6 +290,10 @@ def test_relative_links_point_to_existing_files_and_headings():
     assert not broken
 
 
+def has_heading(topic, name):
+    return re.search(rf"{re.escape(name)} (---|===)", help_text(topic))
+
+
 def test_messages_cite_existing_headings():
     cited = set()
     for pattern in "src/**/*.[ch]", "src/**/*.def", "src/**/*.in", "CHANGELOG.md":
@@ -299,7 +303,7 @@ def test_messages_cite_existing_headings():
             text = re.sub(r"\s+#? ?", " ", text)
             cited |= set(re.findall(r'"([A-Z][^"]*)" in `?regent help ([a-z-]+)', text))
     assert len(cited) > 5
-    assert [(name, topic) for name, topic in cited if f"{name} --" not in help_text(topic)] == []
+    assert [(name, topic) for name, topic in cited if not has_heading(topic, name)] == []
 
 
 def test_repository_paths_in_code_spans_exist():

@@ -184,7 +184,9 @@ adapt_heading(const struct renderer *r, cmark_node *heading)
 		/* The title is in NAME, so second-level headings are sections. */
 		MUST(cmark_node_set_heading_level(heading, MAX(level - 1, 1)));
 	} else {
-		memset(text, level == 1 ? '=' : '-', strlen(text));
+		bool is_title = level == 1 || strcmp(text, r->topic->title) == 0;
+
+		memset(text, is_title ? '=' : '-', strlen(text));
 		append(heading, cmark_node_new(CMARK_NODE_LINEBREAK));
 		append(heading, new_leaf(CMARK_NODE_TEXT, text));
 	}
