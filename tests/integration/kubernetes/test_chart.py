@@ -119,9 +119,7 @@ def test_invalid_values_are_refused(values, named):
 
 def test_values_of_the_guide_to_company_networks_reach_the_controllers(tmp_path):
     values = tmp_path / "values.yaml"
-    values.write_text(
-        read("src/docs/guides/ports.md").split("```yaml")[-1].split("```")[0]
-    )
+    values.write_text(read("src/docs/guides/ports.md").split("```yaml")[-1].split("```")[0])
     controllers = specs(parse(template("-f", str(values))), "StatefulSet")["regent-controller"]
     config = config_of(controllers, "regentd.yaml")
     assert config["prometheus-url"] == "https://mimir.example/prometheus proxy=environment"
