@@ -802,7 +802,7 @@ TEST(reached_quota_is_listed_until_a_row_is_deleted)
 	assert_non_null(strstr(after(1), "quota_reached"));
 	assert_true(report_has("Region eu has reached its quota") && !report_has("\"key\""));
 	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"u0\",\"region\":\"eu\"}"));
-	(void)after(5);
+	(void)after(10); /* A large scan pauses the next for up to 9 s, by its real CPU time. */
 	assert_false(report_has("Region eu has reached its quota"));
 }
 
