@@ -21,10 +21,9 @@ from harness.fixtures import running_fleet
 from harness.fleet import OK, HttpServer, free_port, http_get, run_regent, wait_until
 from harness.scrape_path import start_prometheus, start_victoria_metrics
 
-pytestmark = [
-    pytest.mark.skipif(shutil.which("prometheus") is None, reason="prometheus is not installed"),
-    pytest.mark.main_path,
-]
+pytestmark = pytest.mark.skipif(
+    shutil.which("prometheus") is None, reason="prometheus is not installed"
+)
 
 IS_VICTORIA = os.environ.get("STORE") == "victoria-metrics"
 IS_PEER = os.environ.get("STORE") == "prometheus3"
@@ -229,6 +228,7 @@ def targets(prometheus, proposed):
         yield targets
 
 
+@pytest.mark.main_path
 def test_every_row_of_the_table_has_a_sample():
     table = pathlib.Path(SOURCE, "src/api/row/dialects.def").read_text()
     table = table[table.index(" exporters[] = {") :].split("\n};")[0]
@@ -239,6 +239,7 @@ def test_every_row_of_the_table_has_a_sample():
         assert any(prefix in text for text in SAMPLES.values()), pattern
 
 
+@pytest.mark.main_path
 @pytest.mark.parametrize("sample", SAMPLES)
 def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
     # FastAPI's finest histogram has no labels, so it includes the 30 health checks.
