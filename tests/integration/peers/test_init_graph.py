@@ -126,4 +126,4 @@ def test_init_writes_only_certain_edges_and_its_project_applies(url, tmp_path, m
             now = fleet.regent_json("explain", "target", key).get("now", {})
             return now.get("input", {}).get("metrics", {})
 
-        wait_until(lambda: metrics().get("mean_latency_ms") == 50, 60, metrics)
+        wait_until(lambda: metrics().get("mean_latency_ms") == pytest.approx(50), 60, metrics)
