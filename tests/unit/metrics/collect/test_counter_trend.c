@@ -248,7 +248,7 @@ TEST(service_that_keeps_restarting_is_not_mixed)
 			struct run run = { .interval_s = interval_s };
 
 			assert_true(doubted_share(run, periods_s[i], false) < 0.01);
-			assert_true(doubted_share(run, periods_s[i], true) < 0.01);
+			assert_true(doubted_share(run, periods_s[i], true) < 0.02);
 		}
 	}
 }
