@@ -22,9 +22,11 @@ enum {
 	LEAP_PERCENT = 2,
 	/* Later than this after a fall, a slow pace more likely means that the load has dropped. */
 	CREEP_STEPS = 4,
-	CREEP_FACTOR = 8,
+	/* A higher factor misses workers that are replaced every few minutes, and a lower one
+	 * catches a replica that slows down before each crash. */
+	CREEP_FACTOR = 4,
 	/* The calls of a burst can also stand still, so a creeping counter must look this old. */
-	CREEP_AGE_S = 120,
+	CREEP_AGE_S = 60,
 	PROXY_CREEP_AGE_S = 900,
 	/* A load that rises at every scrape usually doubles in less than this time. */
 	RELOAD_AGE_S = 3600,

@@ -90,6 +90,47 @@ TEST(several_processes_stay_mixed)
 	}
 }
 
+/* Four workers are each replaced after about `life_s`, as by gunicorn's --max-requests. Returns the
+ * share of the samples from the 17th on at which the series is mixed. */
+static double
+recycled_share(double interval_s, double life_s)
+{
+	unsigned n_mixed = 0;
+
+	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+		struct run run = { seed, .interval_s = interval_s };
+		double ages_s[4];
+
+		for (size_t k = 0; k < ARRAY_LEN(ages_s); k++)
+			ages_s[k] = uniform(&run) * life_s;
+		for (unsigned i = 0; i < STEPS; i++) {
+			for (size_t k = 0; k < ARRAY_LEN(ages_s); k++)
+				ages_s[k] = fmod(ages_s[k] +
+					interval_s * (0.8 + 0.4 * uniform(&run)),
+				    life_s);
+			if (i == 16)
+				run.n_mixed = 0;
+			sample(&run, 3 * ages_s[(size_t)(uniform(&run) * ARRAY_LEN(ages_s))]);
+		}
+		n_mixed += run.n_mixed;
+	}
+	return n_mixed / (double)(SEEDS * (STEPS - 16));
+}
+
+/* Workers with shorter lives give the same samples as a replica that keeps crashing. */
+TEST(recycled_workers_stay_mixed)
+{
+	for (double interval_s = 5; interval_s <= 15; interval_s += 10) {
+		for (double scrapes = 20; scrapes <= 160; scrapes *= 2) {
+			double share = recycled_share(interval_s, scrapes * interval_s);
+
+			if (share < 0.9)
+				fail_msg("%g scrapes of %g s: mixed at %.1f%% of the samples",
+				    scrapes, interval_s, 100 * share);
+		}
+	}
+}
+
 /* The proxies have 50 calls per second each. Only the first one answers the first `n_alone` scrapes.
  * Returns the share of the runs that accept 20 times their rate, or do not end as mixed. */
 static double
