@@ -5,17 +5,17 @@
  * lacks. `>` is followed by a length that the name in a key exceeds. A later release could have
  * these entries:
  *
- *   { 2, "command.drain_target" },                  a command (storage/state/command.def)
- *   { 2, "command.decide.rows.confidence" },        an argument, or a field inside one
- *   { 2, "target.metrics.weight" },                 a field of a spec (row/spec_fields.h)
- *   { 2, "target.mode=suggest" },                   a value of such a field
- *   { 2, "target.settings.scale_down.grace" },      a setting, in a spec or in a bundle
- *   { 2, "circuit.retries.hedge" },                 a call setting
- *   { 2, "rollout.max_cost_percent" },              a rollout rule
- *   { 2, "bundle.groups" },                         a key of data.regent
- *   { 2, "rego.time.iso_week" },                    a built-in function
- *   { 2, "rego.input.metrics.headroom" },           a field of a policy's input
- *   { 2, "rego.regent.scaling.safe_floor" },        a rule of the built-in policy
+ *   { 3, "command.drain_target" },                  a command (storage/state/command.def)
+ *   { 3, "command.decide.rows.confidence" },        an argument, or a field inside one
+ *   { 3, "target.metrics.weight" },                 a field of a spec (row/spec_fields.h)
+ *   { 3, "target.mode=suggest" },                   a value of such a field
+ *   { 3, "target.settings.scale_down.grace" },      a setting, in a spec or in a bundle
+ *   { 3, "circuit.retries.hedge" },                 a call setting
+ *   { 3, "rollout.max_cost_percent" },              a rollout rule
+ *   { 3, "bundle.groups" },                         a key of data.regent
+ *   { 3, "rego.time.iso_week" },                    a built-in function
+ *   { 3, "rego.input.metrics.headroom" },           a field of a policy's input
+ *   { 3, "rego.regent.scaling.safe_floor" },        a rule of the built-in policy
  *
  * tests/system/test_formats.py fails if the tables of the source have a name that is neither in the
  * first format nor listed here. tests/system/next_version replaces this file. */

@@ -182,19 +182,52 @@ def current_names():
     }
 
 
-FROZEN = {"format-1.txt": "2a9779e566bbfd05", "format-1-log.bin": "8e04a84faf05342d"}
+# Without their hashes, editing the recorded files would hide a break.
+FROZEN = {
+    "format-1.txt": "2a9779e566bbfd05",
+    "format-1-log.bin": "8e04a84faf05342d",
+    "format-2.txt": "b8b1f8b6439ce95a",
+    "format-2-log.bin": "3d1dab380a3f48fd",
+    "archives/58ce651e.txz": "0d3ec0e9e649bd63",
+    "archives/68764fe61.txz": "3d09671d9dff150d",
+    "archives/format-2.txz": "1da845bd019b7db3",
+}
+LAST_FROZEN = 2
+
+
+def frozen_names(number):
+    return set(read_source(f"tests/lib/data/format-{number}.txt").split())
+
+
+def additions():
+    """Returns the format of each name in format_additions.c."""
+    entries = re.findall(r'\{ (\d+), "(.+?)" \}', read_source("src/api/format_additions.c"))
+    return {name: int(number) for number, name in entries}
+
+
+def with_parts(names):
+    """Returns the prefixes of the fields, values and limits below the names."""
+    return tuple(name + separator for name in names for separator in ".=:")
 
 
 def test_every_name_has_a_cluster_format():
     """Without its format, a new name would be accepted while a member cannot handle it."""
-    first = set(read_source("tests/lib/data/format-1.txt").split())
-    added = set(re.findall(r'\{ \d+, "(.+?)" \}', read_source("src/api/format_additions.c")))
-    names = current_names()
-    prefixes = tuple(name + separator for name in added for separator in ".=:")
-    unlisted = [name for name in names - first - added if not name.startswith(prefixes)]
-    assert not sorted(unlisted), "list these in src/api/format_additions.c"
-    assert not sorted(first - names), "every version must keep the earlier names and their limits"
-    # Without this, editing the recorded files would hide a break.
-    for name, digest in FROZEN.items():
-        with open(os.path.join(SOURCE, "tests", "lib", "data", name), "rb") as file:
-            assert hashlib.file_digest(file, "sha256").hexdigest().startswith(digest), name
+    frozen = set().union(*map(frozen_names, range(1, LAST_FROZEN + 1)))
+    later = {name for name, number in additions().items() if number > LAST_FROZEN}
+    names = current_names() | set(additions())
+    unlisted = [name for name in names - frozen - later if not name.startswith(with_parts(later))]
+    assert not sorted(unlisted), f"list these in format_additions.c, as format {LAST_FROZEN + 1}"
+    assert not sorted(frozen - names), "every version must keep the earlier names and their limits"
+
+
+@pytest.mark.parametrize("number", range(2, LAST_FROZEN + 1))
+def test_frozen_format_keeps_its_additions(number):
+    added = {name for name, each in additions().items() if each == number}
+    assert added <= frozen_names(number)
+    assert all(name.startswith(with_parts(added)) for name in frozen_names(number) - added)
+
+
+@pytest.mark.parametrize("name", FROZEN)
+def test_frozen_file_is_unchanged(name):
+    with open(os.path.join(SOURCE, "tests", "lib", "data", name), "rb") as file:
+        assert hashlib.file_digest(file, "sha256").hexdigest().startswith(FROZEN[name])

@@ -307,6 +307,38 @@ random_client(struct rng *rng, char client[2])
 		client[0] = (char)('a' + rng_below(rng, 3));
 }
 
+/* Returns `args` with some of the optional arguments that format 2 has added. */
+static inline struct value
+with_additions(struct fixture *f, struct rng *rng, enum state_command_kind kind, struct value args)
+{
+	static const char first[] = "{\"by\":\"r\",\"digest\":\"1\"}";
+	static const char second[] = "{\"by\":\"r\",\"digest\":\"2\"}";
+	static const struct {
+		enum state_command_kind kind;
+		const char *name, *value;
+	} additions[] = {
+		{ STATE_PUSH_BUNDLE, "unchanged", "true" },
+		{ STATE_PUSH_BUNDLE, "duplicates", "[1,2]" },
+		{ STATE_PUSH_BUNDLE, "applied", first },
+		{ STATE_DELETE_BUNDLE, "applied", "{}" },
+		{ STATE_PUT_DATA, "applied", first },
+		{ STATE_DELETE_DATA, "applied", "{}" },
+		{ STATE_PUT_TARGET, "applied", first },
+		{ STATE_PUT_TARGET, "parked", "true" },
+		{ STATE_OVERRIDE_TARGET, "parked", "true" },
+		{ STATE_RELEASE_TARGET, "parked", "true" },
+		{ STATE_PUT_CIRCUIT, "applied", first },
+		{ STATE_PUT_CIRCUIT, "applied", second },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(additions); i++) {
+		if (additions[i].kind == kind && rng_below(rng, 3) == 0)
+			args = value_object_with(f->arena, args, value_string_c(additions[i].name),
+			    json(f, "%s", additions[i].value));
+	}
+	return args;
+}
+
 /* clang-format off */
 static inline struct str
 random_command(struct fixture *f, struct rng *rng)
@@ -378,6 +410,7 @@ random_command(struct fixture *f, struct rng *rng)
 		args = random_other(f, rng, kind, region);
 		break;
 	}
+	args = with_additions(f, rng, kind, args);
 	return command(f, kind, args, body, client, rng_below(rng, 20));
 }
 /* clang-format on */

@@ -2,9 +2,11 @@
  * restarts, crashes, replays and snapshot restores. */
 #include <arpa/inet.h>
 #include <signal.h>
+#include <stdio.h>
 #include <sys/wait.h>
 
 #include "random.h"
+#include "regent/version.h"
 
 TEST_FIXTURE(setup, teardown);
 
@@ -101,17 +103,37 @@ TEST(replicas_converge_despite_restarts_and_restores)
 	fixture_free(member);
 }
 
-/* The recorded log has the state's hash in hexadecimal, and then each entry after its length in
- * four big-endian bytes. It is stored because a seed gives other entries once random.h changes. */
-#define RECORDED_LOG "tests/lib/data/format-1-log.bin"
+/* A recorded log has the state's hash in hexadecimal, and then each entry after its length in four
+ * big-endian bytes. It is stored because a seed gives other entries once random.h changes. */
 enum { RECORDED_LOG_MAX = 1 << 20, LENGTH_SIZE = 4, HASH_LENGTH = SHA256_HEX_SIZE - 1 };
 
-/* Members of two versions apply the same log, so a command must keep what it writes. */
-TEST(recorded_log_gives_the_recorded_state)
+static void
+record_log(const char *path)
 {
-	struct fixture *f = *state;
-	const char *top = getenv("srcdir");
-	const char *path = arena_printf(f->arena, "%s/" RECORDED_LOG, top == NULL ? "." : top);
+	struct fixture *f = fixture_new();
+	struct history *history;
+	struct rng rng;
+	FILE *file = fopen(path, "w");
+
+	assert_non_null(file);
+	rng_seed(&rng, REGENT_FORMAT_CLUSTER);
+	history = make_history(f, &rng);
+	assert_int_equal(fwrite(history->after[ENTRIES].hash, HASH_LENGTH, 1, file), 1);
+	for (size_t i = 1; i <= ENTRIES; i++) {
+		uint32_t length = htonl((uint32_t)history->entries[i].len);
+
+		assert_int_equal(fwrite(&length, LENGTH_SIZE, 1, file), 1);
+		assert_int_equal(fwrite(history->entries[i].p, history->entries[i].len, 1, file),
+		    1);
+	}
+	assert_int_equal(fclose(file), 0);
+	fixture_free(f);
+}
+
+static void
+check_log(const char *path)
+{
+	struct fixture *f = fixture_new();
 	struct buf log = { 0 };
 	struct state_status status;
 
@@ -127,6 +149,24 @@ TEST(recorded_log_gives_the_recorded_state)
 	assert_int_equal(status.index, ENTRIES);
 	assert_memory_equal(status.hash, log.data, HASH_LENGTH);
 	buf_fini(&log);
+	fixture_free(f);
+}
+
+/* Members of two versions apply the same log, so a command must keep what it writes. With
+ * RECORD_LOG set, the test first records the log of the current format. */
+TEST(recorded_logs_give_the_recorded_states)
+{
+	struct fixture *f = *state;
+	const char *top = getenv("srcdir");
+
+	for (unsigned format = 1; format <= REGENT_FORMAT_CLUSTER; format++) {
+		const char *path = arena_printf(f->arena, "%s/tests/lib/data/format-%u-log.bin",
+		    top == NULL ? "." : top, format);
+
+		if (format == REGENT_FORMAT_CLUSTER && getenv("RECORD_LOG") != NULL)
+			record_log(path);
+		check_log(path);
+	}
 }
 
 /* A member that is killed while applying has the state after some entry, and
