@@ -2,6 +2,7 @@
  * restricted to characters that need no escaping in any of the proxies' languages. A line that
  * starts with @IF_NAME@ is printed only under that condition. */
 #include <ctype.h>
+#include <fnmatch.h>
 
 #include "api/row/scaling_spec.h"
 #include "base/clock.h"
@@ -177,15 +178,18 @@ check_key(const char *flag, const char *name, struct diag *diag)
 }
 
 /* Returns the path of a pool's state file, which the agent writes. It is beside the socket, unless
- * that is in a folder of the packaged HAProxy, which the packaged agent cannot write to. */
+ * that is in /run or a folder of the packaged HAProxy, which the packaged agent cannot write to. */
 static const char *
 state_path(struct arena *arena, const char *socket, const char *backend)
 {
-	static const char *const packaged[] = { "/run/haproxy", "/var/run/haproxy",
-		"/var/lib/haproxy" };
+	static const struct {
+		const char *pattern;
+		int flags;
+	} folders[] = { { "/run/*", FNM_PATHNAME }, { "/var/run/*", FNM_PATHNAME },
+		{ "/run/haproxy*" }, { "/var/run/haproxy*" }, { "/var/lib/haproxy*" } };
 
-	for (size_t i = 0; i < ARRAY_LEN(packaged); i++)
-		if (str_starts_with(str_from_c(socket), str_from_c(packaged[i])))
+	for (size_t i = 0; i < ARRAY_LEN(folders); i++)
+		if (fnmatch(folders[i].pattern, socket, folders[i].flags) == 0)
 			return arena_printf(arena, "/run/regent-agent/haproxy/%s.state", backend);
 	return arena_printf(arena, "%s.%s.state", socket, backend);
 }

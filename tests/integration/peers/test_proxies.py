@@ -208,6 +208,22 @@ def test_invalid_arguments_print_no_configuration(args):
     assert (result.code, result.out) == (USAGE, "")
 
 
+@pytest.mark.parametrize(
+    ("socket", "state"),
+    [
+        ("/run/haproxy/regent.sock", "/run/regent-agent/haproxy/web.state"),
+        ("/var/lib/haproxy/stats", "/run/regent-agent/haproxy/web.state"),
+        ("/run/web.sock", "/run/regent-agent/haproxy/web.state"),
+        ("/var/run/web.sock", "/run/regent-agent/haproxy/web.state"),
+        ("/run/user/1000/web.sock", "/run/user/1000/web.sock.web.state"),
+        ("/tmp/web.sock", "/tmp/web.sock.web.state"),
+    ],
+)
+def test_state_file_is_where_the_agent_can_write(socket, state):
+    config = run_regent("integrate", "haproxy", "--target", "web", "--replicas", socket).out
+    assert set(re.findall(r"\S+\.state$", config, re.M)) == {state}
+
+
 @each_proxy
 def test_responses_and_bodies_pass_unchanged(proxy):
     for status in (200, 401, 403, 429, 500, 503):
