@@ -477,10 +477,7 @@ def test_imported_hpa_gives_the_same_recommendation_in_200_random_states(plane, 
     assert min(sum(n > 0 for n in changes), sum(n < 0 for n in changes), changes.count(0)) >= 30
 
     imported = run_regent(
-        "import",
-        "-o",
-        "targets",
-        "-f",
+        *("import", "-o", "targets", "--agent", "kubernetes", "-f"),
         write(
             fleet.home,
             "hpas.json",
