@@ -30,7 +30,7 @@ def istio(plane):
 )
 def test_envoy_filter_is_valid(istio, flags):
     text = run_regent("integrate", "istio", *flags.split()).out
-    assert "regent created" in istio.kubectl(*VALIDATE, "-f", "-", stdin=text)
+    assert istio.kubectl(*VALIDATE, "-f", "-", stdin=text).count(" created") == 1
     for right, wrong in ("subFilter", "subfilter"), ("INSERT_BEFORE", "INSERT"):
         mistyped = text.replace(right, wrong)
         result = istio.run("kubectl", *VALIDATE, "-f", "-", stdin=mistyped, check=False)
