@@ -277,8 +277,9 @@ add_instances(struct builder *b, const struct call_metric *h)
 	struct arena *arena = b->arena;
 	const char *range_ago = arena_printf(arena, " offset " STR_FMT, STR_ARG(h->selector.range));
 
+	/* A series with its own timestamps outlasts a failed scrape by five minutes. */
 	add_part(b, CALL_PART_ANSWERED,
-	    arena_printf(arena, "count(count by(job,instance)%s)",
+	    arena_printf(arena, "count(count by(job,instance)%s unless on(job,instance) up == 0)",
 		in_both_forms(arena, h, "", "")));
 	/* A counter bridges failed scrapes, so only the two ends of the range matter. */
 	add_part(b, CALL_PART_COVERED,

@@ -171,11 +171,16 @@ series_times(struct arena *arena, const struct promql_selector *s)
 
 /* Scrapes are spread over their interval, and rate() extrapolates that far. The samples are
  * therefore complete up to the newest one, unless over a tenth of the series trail it by more.
- * The interval is the part of the range that has arrived, divided by the samples in it. */
+ * The interval is the part of the range that has arrived, divided by the samples in it.
+ *
+ * A series with its own timestamps outlasts a failing scrape. It is lost rather than late, and
+ * waiting for it would hide the load that the other sources take over. */
 static const char *
 complete_time(struct arena *arena, const struct promql_selector *s, const char *newest)
 {
-	const char *trailing = arena_printf(arena, "quantile(0.1, %s)", series_times(arena, s));
+	const char *trailing = arena_printf(arena,
+	    "quantile(0.1, (%s) unless on(job,instance) up%s == 0)", series_times(arena, s),
+	    offset_text(arena, s));
 	const char *interval = arena_printf(arena,
 	    "(%s - time() + %lld) / max(count_over_time(" STR_FMT "[%llds]%s))", newest,
 	    (long long)s->range_s, STR_ARG(s->text), (long long)s->range_s, offset_text(arena, s));

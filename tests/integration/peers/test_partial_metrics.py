@@ -155,14 +155,13 @@ def test_unscraped_replicas_block_scale_in_until_they_return(service):
     entry = {"name": "request_rate", "per_replica": 2.1 * RATE}
     histogram = f"call_seconds[{RANGE_S}s]"
     service.put("half", entry, histogram=histogram)
-    service.await_problem("request_rate covers 2 of 4 replicas")
+    service.await_problem("Metrics of half are incomplete")
     service.put("half", entry, {"scale_down": {"stabilization": 0}}, histogram=histogram)
-    wait_until(
-        lambda: "freshness 4 (request_rate"
-        in service.fleet.regent("explain", "target", "half").out,
-        60,
-        "the guard holds the size",
-    )
+
+    def explanation():
+        return service.fleet.regent("explain", "target", "half").out
+
+    wait_until(lambda: "freshness 4 (request_rate covers 2 of 4" in explanation(), 90, explanation)
     service.zones[0].unreachable = set()
     wait_until(lambda: service.desired("half") < REPLICAS, 60, "the target scales in")
     assert service.desired("half") == 2
@@ -185,6 +184,9 @@ def test_failing_scrapes_make_a_query_partial_until_other_sources_take_over(serv
         )
 
     wait_until(lambda: lacks_source("lost") and lacks_source("taken"), 60, "the loss is found")
+    # The lost series has its own timestamps, and must not hold back the others as a late one does.
+    service.await_metric("lost", lambda m: m["value"] < 2.1 * RATE)
+    assert service.metric("lost")["age_s"] < 30
     wait_until(lambda: not lacks_source("taken"), 90, "the takeover explains it")
     assert lacks_source("lost")
     service.zones[0].unreachable = set()
