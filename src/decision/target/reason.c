@@ -8,6 +8,8 @@
  *
  * Users write the reasons of their rules and policies in any grammatical form, so these stand in
  * quotes or parentheses, and are never the subject of a verb. */
+#include <assert.h>
+
 #include "decision/replacement/replacement.h"
 #include "decision/target/internal.h"
 
@@ -123,6 +125,7 @@ add_limit_of_rule(const struct scale_step *step, struct buf *text)
 {
 	const struct scale_rule *rule = step->rule;
 
+	assert(rule->match != NULL || rule->source == SCALE_LIMIT_AT_MOST);
 	if (rule->match != NULL)
 		add_rule(rule->match, text);
 	else

@@ -1,5 +1,6 @@
 /* Lists the effects of a change in the form of api/plan.h. It runs in the dry-run process, as its
  * last job, and frees nothing. */
+#include <assert.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -203,14 +204,16 @@ add_limit(struct effects *effects, struct str key, const struct rule_match *befo
 	const struct rule_match *match = after != NULL ? after : before;
 	const char *change = before == NULL ? "begins" : after == NULL ? "ends" : "changes";
 	struct arena *scratch = effects->scratch;
-	const struct value fields = OBJECT(scratch, { "change", value_string_c(change) },
+	struct limit_effect *limit;
+	struct buf id = { 0 };
+	struct value fields;
+
+	assert(match != NULL);
+	fields = OBJECT(scratch, { "change", value_string_c(change) },
 	    { "kind", value_string_c(rule_kinds[match->kind].name) },
 	    { "name", value_string_c(match->reason) },
 	    { "origin", value_string_c(rule_origin_text(scratch, &match->origin)) },
 	    { "before", limit_number(scratch, before) }, { "after", limit_number(scratch, after) });
-	struct limit_effect *limit;
-	struct buf id = { 0 };
-
 	value_to_msgpack(fields, &id);
 	limit = map_get(&effects->limits, buf_str(&id));
 	if (limit == NULL) {

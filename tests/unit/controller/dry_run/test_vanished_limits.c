@@ -49,7 +49,8 @@ run(enum author author, const char *cmd, const char *args, struct str body)
 {
 	struct request *request = request_new(m.rpc);
 	struct wire_message message = { .type = WIRE_REQUEST,
-		.fields = json(m.f, "{\"cmd\":\"%s\",\"args\":{%s}}", cmd, args),
+		.fields = json(m.f, "{\"cmd\":\"%s\",\"timeout_ms\":600000,\"args\":{%s}}", cmd,
+		    args),
 		.body = body };
 
 	/* Admission compares the time of the previous edit with the wall clock. */
