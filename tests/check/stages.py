@@ -394,7 +394,7 @@ def hide_daemon_libraries(folder):
                 if name.endswith(".h")
                 else f"INPUT({name}-is-hidden)\n"
             )
-    return [f"CPPFLAGS=-I{folder}", f"LDFLAGS=-L{folder} -fuse-ld=mold"]
+    return [f"CPPFLAGS=-I{folder}", f"LDFLAGS=-L{folder} -fuse-ld=lld"]
 
 
 def build_no_daemons(_tier):

@@ -394,15 +394,15 @@ def run_setup(folder, *arguments, release="13.1", apt_status=0):
     [
         (["--disable-daemons"], "jq make"),
         (["--build"], "jq make libraft-dev"),
-        ([], "jq make libraft-dev mold"),
-        (["--lint"], "jq make libraft-dev mold black"),
-        (["--ci"], "jq make libraft-dev mold black prometheus"),
+        ([], "jq make libraft-dev lld"),
+        (["--lint"], "jq make libraft-dev lld black"),
+        (["--ci"], "jq make libraft-dev lld black prometheus"),
     ],
 )
 def test_setup_installs_only_what_its_caller_needs(tmp_path, options, expected):
     done = run_setup(tmp_path, *options, "jq")
     assert done.returncode == 0
-    samples = {"jq", "make", "libraft-dev", "mold", "black", "prometheus"}
+    samples = {"jq", "make", "libraft-dev", "lld", "black", "prometheus"}
     assert set(done.stderr.split()) & samples == set(expected.split())
 
 

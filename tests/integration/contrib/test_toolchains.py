@@ -65,7 +65,7 @@ def test_installed_compiler_builds_for_plain_debian(tmp_path):
         "#include <string>\n#include <zstd.h>\n"
         "int main() { return std::string(ZSTD_versionString()) != ZSTD_VERSION_STRING; }\n"
     )
-    build = [tmp_path / "bin/g++", "a.cc", "-lzstd", "-fuse-ld=mold"]
+    build = [tmp_path / "bin/g++", "a.cc", "-lzstd", "-fuse-ld=lld"]
     run(*build, "-o", "sanitized", "-fsanitize=address", cwd=tmp_path)
     run(tmp_path / "sanitized")
     run(*build, "-o", "plain", cwd=tmp_path)
