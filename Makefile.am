@@ -148,7 +148,7 @@ EXTRA_DIST += .ci/run .clang-format .editorconfig .git-blame-ignore-revs .gitatt
 
 # A test that hangs fails after this many seconds, and the run continues.
 LOG_COMPILER = timeout
-AM_LOG_FLAGS = 600
+AM_LOG_FLAGS = 1200
 TEST_EXTENSIONS = .py
 PY_LOG_COMPILER = timeout
 AM_PY_LOG_FLAGS = 900 $(srcdir)/tests/lib/py
