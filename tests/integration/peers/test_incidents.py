@@ -3,6 +3,7 @@
 Regent reads either HAProxy's log or, every 15 s, only Prometheus. Run it with -s to see the times.
 """
 
+import concurrent.futures
 import contextlib
 import json
 import pathlib
@@ -14,6 +15,7 @@ import time
 
 import pytest
 from harness import peers
+from harness.fixtures import running_fleet
 from harness.fleet import (
     OK,
     SOURCE,
@@ -35,7 +37,7 @@ SENT_AFTER_S = 120  # It also promises this, from the start that `regent status`
 
 
 class Site:
-    def __init__(self, source, make_fleet, stack):
+    def __init__(self, source, stack):
         self.folder = folder = pathlib.Path(tempfile.mkdtemp(prefix="regent-incident-"))
         stack.callback(shutil.rmtree, folder)
         self.ports, agent_port, metrics_port = free_ports(MAX + 2), free_port(), free_port()
@@ -62,18 +64,26 @@ class Site:
         replica = f"{SOURCE}/tests/lib/harness/incident_replica.py"
         pool = {"target": KEY, "port": self.ports[0], "haproxy": f"{folder}/sock"}
         pool |= {"command": [sys.executable, "-S", replica, str(folder), "{port}"]}
-        self.fleet = fleet = make_fleet(
-            0, "--prometheus-url", f"http://127.0.0.1:{port}", "--scaling-interval", "10s"
-        )
+        options = "--prometheus-url", f"http://127.0.0.1:{port}", "--scaling-interval", "10s"
+        self.fleet = fleet = stack.enter_context(running_fleet(0, *options))
         flags = "--config", write(folder, "agent.yaml", f"pools: {json.dumps([pool])}\n{sources}")
         flags += "--http-address", f"127.0.0.1:{agent_port}", "--observe-interval", "5s"
         fleet.agent("node-1", "eu", *flags, hook=())
         fleet.regent_json("target", "put", KEY, "-", "--create-region", stdin=json.dumps(spec))
         self.webhook = HttpServer()
         stack.callback(self.webhook.close)
-        wait_until(lambda: all(self.pid(i) for i in range(REPLICAS)), 120, "the replicas serve")
-        wait_until(lambda: http_get(front, "/")[0] == 200, 60, "HAProxy has the replicas")
-        self.load = Load(front)
+        self.front = front
+
+    def settle(self, stack):
+        """Starts the load, and waits until the size has no trace of that."""
+        fleet = self.fleet
+
+        def status():
+            return fleet.regent_json("target", "show", KEY).get("status", {})
+
+        wait_until(lambda: status().get("ready") == REPLICAS, 120, status)
+        wait_until(lambda: http_get(self.front, "/")[0] == 200, 60, "HAProxy has the replicas")
+        self.load = Load(self.front)
         self.load.rate = RATE
         self.load.start()
         stack.callback(self.load.stop)
@@ -84,7 +94,7 @@ class Site:
             desired = fleet.regent_json("target", "show", KEY)["desired"]
             return not self.problems() and desired == REPLICAS
 
-        wait_until(is_settled, 900, "the replicas for the start of the load are gone")
+        wait_until(is_settled, 420, "the replicas for the start of the load are gone")
         fleet.regent_json("notify", "add", "oncall", "--webhook", self.webhook.url)
 
     def pid(self, index):
@@ -126,28 +136,49 @@ def push_a_bad_rule(site):
     return "version 1 of the bundle of eu was activated"
 
 
+def check_incident(site, fault, source):
+    cause, began = fault(site), time.monotonic()
+    found = wait_until(
+        lambda: [p for p in site.problems() if cause in p["cause"]], 180, site.problems
+    )[0]
+    elapsed_s = time.monotonic() - began
+    print(f"{source}, after {elapsed_s:.0f} s: {found['summary']}. {found['cause']}")
+    assert elapsed_s <= CAUSE_MAX_S[source]
+    assert len(site.problems()) == 1, site.problems()
+    assert cause in site.fleet.regent("explain", "target", KEY).out
+
+    wait_until(lambda: site.sent() or not site.problems(), 420, site.problems)
+    print(f"{source}, after {time.monotonic() - began:.0f} s: sent {site.sent()}")
+    if fault is push_a_bad_rule:
+        assert [cause in incident["cause"] for incident in site.sent()] == [True]
+        assert time.time() - found["since"] / 1e9 <= SENT_AFTER_S + 20
+    elif fault is not slow_the_database:  # Replicas cure the others.
+        assert not site.sent()
+
+
+def run_case(site, fault, source):
+    with contextlib.ExitStack() as stack:
+        site.settle(stack)
+        check_incident(site, fault, source)
+
+
+@pytest.fixture(scope="module")
+def checks(request):
+    """Starts all selected cases, each on its own site, because each one waits for minutes."""
+    peers.installed("prometheus")
+    cases = [item.callspec.params for item in request.session.items if item.path == request.path]
+    with contextlib.ExitStack() as stack:
+        sites = [Site(case["source"], stack) for case in cases]
+        threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(len(cases)))
+        yield {
+            (case["fault"], case["source"]): threads.submit(run_case, site, **case)
+            for case, site in zip(cases, sites, strict=True)
+        }
+
+
 @pytest.mark.parametrize("source", CAUSE_MAX_S)
 @pytest.mark.parametrize(
     "fault", [triple_the_load, slow_the_database, break_a_replica, push_a_bad_rule]
 )
-def test_one_incident_names_its_cause(fault, source, make_fleet):
-    peers.installed("prometheus")
-    with contextlib.ExitStack() as stack:
-        site = Site(source, make_fleet, stack)
-        cause, began = fault(site), time.monotonic()
-        found = wait_until(
-            lambda: [p for p in site.problems() if cause in p["cause"]], 180, site.problems
-        )[0]
-        elapsed_s = time.monotonic() - began
-        print(f"{source}, after {elapsed_s:.0f} s: {found['summary']}. {found['cause']}")
-        assert elapsed_s <= CAUSE_MAX_S[source]
-        assert len(site.problems()) == 1, site.problems()
-        assert cause in site.fleet.regent("explain", "target", KEY).out
-
-        wait_until(lambda: site.sent() or not site.problems(), 420, site.problems)
-        print(f"{source}, after {time.monotonic() - began:.0f} s: sent {site.sent()}")
-        if fault is push_a_bad_rule:
-            assert [cause in incident["cause"] for incident in site.sent()] == [True]
-            assert time.time() - found["since"] / 1e9 <= SENT_AFTER_S + 20
-        elif fault is not slow_the_database:  # Replicas cure the others.
-            assert not site.sent()
+def test_one_incident_names_its_cause(fault, source, checks):
+    checks[fault, source].result()
