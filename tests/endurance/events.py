@@ -67,11 +67,10 @@ def full_budget(run):
 
 def broken_replica(run):
     """One replica of web in us answers every call with 500, until Regent replaces it."""
-    marker = f"/etc/broken-{SERVICES['web'].first_port}"
-    run.shop.write_file(NODES["us"], marker, "")
-    yield 6
-    run.shop.hosts.ssh(NODES["us"], f"rm {marker}")
-    run.note("Its port is usable again.")
+    # The fault is that of the process, because a later replica can get its port.
+    process = f"^python3 /opt/apps/web.py {SERVICES['web'].first_port}$"
+    run.shop.hosts.ssh(NODES["us"], f"pid=$(pgrep -f '{process}') && touch /etc/broken-$pid")
+    yield 0
 
 
 def cold_deployment(run):

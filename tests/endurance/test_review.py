@@ -110,13 +110,14 @@ def test_only_what_needs_a_person_is_notified_and_only_once(history, period):
 
 
 def test_incidents_name_the_cause_of_the_event(history, period):
-    """An event that Regent cures at once has no incident."""
+    """An event that Regent cures at once has no incident. Any surge can starve the mailing."""
     for event in filter(lambda event: event.cause, PERIODS[period.name].events):
         causes = {
             problem["cause"]
             for row in between(history.statuses, period.begin, period.end)
             for problem in row.status.get("problems", [])
             if problem["type"] in TROUBLE and problem.get("region") in event.harms
+            if label(problem) != "target_at_max eu/mail" or event.needs_person
         }
         assert not causes or any(event.cause in cause for cause in causes), event.function.__name__
 

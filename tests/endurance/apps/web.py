@@ -14,7 +14,7 @@ database_connections = asyncio.Semaphore(4)
 
 
 async def page(request):
-    if os.path.exists(f"/etc/broken-{PORT}"):
+    if os.path.exists(f"/etc/broken-{os.getpid()}"):
         return web.Response(status=500)
     async with database_connections:
         await asyncio.sleep(float(request.query["work_s"]))
