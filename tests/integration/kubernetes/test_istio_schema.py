@@ -21,16 +21,22 @@ def istio(plane):
 
 
 @pytest.mark.parametrize(
-    "flags",
+    ("flags", "name"),
     [
-        "",
-        "--gateway istio-system/istio=ingressgateway --access-control",
-        "--gateway 123/gateway.networking.k8s.io/gateway-name=true --agent a.b.svc.example:9000",
+        ("", "regent-ingressgateway"),
+        ("--gateway istio-system/istio=ingressgateway --access-control", "regent-ingressgateway"),
+        (
+            (
+                "--gateway 123/gateway.networking.k8s.io/gateway-name=true"
+                " --agent a.b.svc.example:9000"
+            ),
+            "regent-true",
+        ),
     ],
 )
-def test_envoy_filter_is_valid(istio, flags):
+def test_envoy_filter_is_valid(istio, flags, name):
     text = run_regent("integrate", "istio", *flags.split()).out
-    assert istio.kubectl(*VALIDATE, "-f", "-", stdin=text).count(" created") == 1
+    assert f"/{name} created" in istio.kubectl(*VALIDATE, "-f", "-", stdin=text)
     for right, wrong in ("subFilter", "subfilter"), ("INSERT_BEFORE", "INSERT"):
         mistyped = text.replace(right, wrong)
         result = istio.run("kubectl", *VALIDATE, "-f", "-", stdin=mistyped, check=False)
