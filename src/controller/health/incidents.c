@@ -438,6 +438,17 @@ find_start(const struct target_incident *in)
 	return onset_s >= since_s - ONSET_S ? MIN(onset_s, since_s) : since_s;
 }
 
+/* The problem of a limit stays for some ticks after the limit has let go. If the calls are well,
+ * nothing else is to be explained meanwhile. */
+static bool
+is_only_limited(const struct target_incident *in)
+{
+	for (size_t i = RANK_AT_MAX + 1; i < RANK_COUNT; i++)
+		if (in->symptoms[i] != NULL)
+			return false;
+	return in->diagnosis->trouble.since_s == 0 && !in->object->facts.misses_slo;
+}
+
 /* The problem of an actuator is the incident if it is the cause, because it can be critical. */
 static void
 merge(struct target_incident *in, struct arena *kept)
@@ -447,7 +458,7 @@ merge(struct target_incident *in, struct arena *kept)
 
 	for (size_t i = RANK_COUNT; i-- > 0;)
 		first = in->symptoms[i] != NULL ? in->symptoms[i] : first;
-	in->cause = d->cause;
+	in->cause = d->cause == CAUSE_NONE && is_only_limited(in) ? CAUSE_LIMIT : d->cause;
 	/* The actuator's own report needs no waiting. */
 	if (in->actuation != NULL && diagnosis_needs_replicas(d) &&
 	    (in->cause == CAUSE_MORE_CALLS || in->cause == CAUSE_NONE) &&

@@ -342,6 +342,23 @@ TEST(limit_is_the_cause_if_more_calls_press_against_it)
 	    NULL);
 }
 
+/* Its problem stays for three more ticks, in which the diagnosis has no cause. */
+TEST(limit_that_lets_go_stays_the_cause_of_a_target_without_trouble)
+{
+	const char *capped;
+
+	web.spec.max = 4;
+	web.guard = "bounds";
+	web.reading = (struct tick_calls){ 0 };
+	set_size(8, 4, 4, 4);
+	capped = after(60);
+	expect_one(capped, "capped at its max of 4 replicas. The policy recommends 8", NULL);
+	web.guard = "";
+	set_size(4, 4, 4, 4);
+	assert_string_equal(after(20), capped);
+	assert_string_equal(after(40), "");
+}
+
 /* A floor or a guard can ask for more replicas than the policy's proposal. */
 TEST(budget_is_the_cause_even_if_the_proposal_fits_into_it)
 {
