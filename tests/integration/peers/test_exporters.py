@@ -37,6 +37,7 @@ SAMPLES = {
 }
 SAMPLE_S = 10  # The 100 calls of a sample are repeated this often.
 RANGE = "[10s]"
+TOO_SLOW = re.compile("timed out|no response in time|not sent in time")
 
 
 def timer(name, labels, calls, duration, bounds=()):
@@ -213,7 +214,12 @@ class Targets:
     def doctor(self, folder, **spec):
         path = folder / "targets.yaml"
         path.write_text(json.dumps({"targets": {"eu/a/job/draft": {"min": 1, "max": 2} | spec}}))
-        return " ".join(self.fleet.regent("doctor", "-f", str(path)).out.split())
+
+        def read():
+            report = " ".join(self.fleet.regent("doctor", "-f", str(path)).out.split())
+            return None if TOO_SLOW.search(report) else report
+
+        return wait_until(read, 120, "a report whose queries have all ended in time")
 
 
 @pytest.fixture(scope="module")
