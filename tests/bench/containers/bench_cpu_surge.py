@@ -8,7 +8,7 @@ runs the programs in $builddir. It prints the arguments of `row` in contrib/benc
 the finished trials. These files in the output directory are kept up to date:
 
     rows.txt, rounds.txt     the medians, and the values of each round
-    cpu-surge.svg            the README's chart of the part `step5`
+    cpu-surge.svg            the manual's chart of the part `step5`
     progress.log             the timetable, the use of the CPU, and the clients' longest delay
     TRIAL/series.tsv         the calls and the size in each second since the event
     TRIAL/orders.tsv         each change of the size

@@ -43,7 +43,7 @@ group_ingress_surge() {
 }
 
 # Only the steps run in every round. CPU_SURGE_FLAGS selects parts instead, as in
-# CPU_SURGE_FLAGS='--parts step5' for the README's figures and chart.
+# CPU_SURGE_FLAGS='--parts step5' for the manual's figures and chart.
 #
 # Further parts add bursts, jobs, a cold deployment and a flood. It needs cgroup v1 and most of two
 # cores. Run it after a change of the node agents' counters, or of their way to the policy.
