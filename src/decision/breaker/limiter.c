@@ -185,10 +185,12 @@ limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, in
 		l->slowest_ms = duration_ms;
 		l->slowest_ns = now_ns;
 	}
+	/* Younger calls can fail together with one that times out, as those do that wait for the
+	 * same connection. */
+	if (!ok && is_timeout(l, duration_ms))
+		l->timeout_ms = MAX(duration_ms, l->batch.timeouts != 0 ? l->timeout_ms : 0);
 	add_ended(l, &l->batch, (double)n, ok, duration_ms);
 	add_ended(l, &l->calls, (double)n, ok, duration_ms);
-	if (!ok && is_timeout(l, duration_ms))
-		l->timeout_ms = duration_ms;
 	/* Calls from before the limit say nothing about it. */
 	if (l->limit != 0 && duration_ms <= 1000 * seconds(l->since_ns, now_ns))
 		add_ended(l, &l->round, (double)n, ok, duration_ms);

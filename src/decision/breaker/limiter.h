@@ -48,7 +48,7 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	double base_ms; /* The mean latency without a queue. */
 	double base_squares; /* The mean of its square. */
 	double latency_ms; /* The mean latency of recent successes. */
-	double timeout_ms; /* The duration of the last call that timed out, or 0. */
+	double timeout_ms; /* The longest timeout of the last batch that had one, or 0. */
 	double deadline_ms; /* The longest timeout that a caller has stated, or 0. */
 	int64_t stated_ns; /* When it did so. */
 	int64_t succeeded_ns; /* Time of the last success. */

@@ -207,6 +207,20 @@ TEST(timeouts_before_a_recovery_start_no_limit)
 	assert_rule_prevents(CONTROL_RULE_OVERTAKEN_CALLS, is_recovery_limited);
 }
 
+/* All calls have become slower, and one replica accepts no connection. When a connection to it
+ * times out, Envoy fails all calls that wait for one, whatever their age. */
+TEST(calls_that_fail_together_with_an_older_one_start_no_limit)
+{
+	struct agent a = healthy_agent();
+
+	for (int i = 0; i < 100; i++)
+		report(&a, 10, true, 10 * BASE_MS);
+	for (int age_ms = 5000; age_ms > 0; age_ms -= 250)
+		add_calls(&a, 5, false, age_ms);
+	report(&a, 0, true, 0);
+	assert_int_equal(limiter_get(&a.limiter), 0);
+}
+
 /* While there is a limit, the callers make no retries. */
 static bool
 does_limit_outlast_the_overload(void)
