@@ -1,10 +1,6 @@
 # Envoy with access control by a Regent policy, in addition to circuit breaking. It fails
 # closed: no request passes without the agent's approval. Set
 # `grpc-address: 127.0.0.1:7421` and `authz-decision` in regent-agent.yaml.
-layered_runtime:
-  layers:
-  - name: websockets # The timeout also applies to a WebSocket's handshake.
-    static_layer: {envoy.reloadable_features.websocket_enable_timeout_on_upgrade_response: true}
 static_resources:
   listeners:
   - address: {socket_address: {address: 127.0.0.1, port_value: 10000}}

@@ -6,8 +6,6 @@
 node: {id: edge-1, cluster: shop}
 layered_runtime:
   layers:
-  - name: websockets # The timeout also applies to a WebSocket's handshake.
-    static_layer: {envoy.reloadable_features.websocket_enable_timeout_on_upgrade_response: true}
   - name: regent
     rtds_layer:
       name: regent

@@ -8,8 +8,6 @@
 node: {id: envoy, cluster: "payments"}
 layered_runtime:
   layers:
-  - name: websockets # The timeout also applies to a WebSocket's handshake.
-    static_layer: {envoy.reloadable_features.websocket_enable_timeout_on_upgrade_response: true}
   - name: "limits/payments" # The agent sets the concurrency limit and the backoff through this layer.
     rtds_layer:
       name: "limits/payments"

@@ -4,6 +4,8 @@ an Istio gateway with the output of `regent integrate istio`.
 import http.client
 import json
 import pathlib
+import re
+import subprocess
 
 import istio_gateway
 import pytest
@@ -11,6 +13,7 @@ from harness import peers
 from harness.fixtures import running_fleet
 from harness.fleet import (
     SLOW,
+    SOURCE,
     free_port,
     make_bundle,
     manual_example,
@@ -273,6 +276,15 @@ def test_allowed_request_gets_circuit_settings(envoy):
     status, headers, _ = get(envoy.by_grpc, "/other")
     assert (status, headers["x-within-ms"]) == (200, "15000")
     assert get(envoy.by_http, "/cart")[0] == 200
+
+
+@pytest.mark.main_path
+@pytest.mark.parametrize("example", ["envoy.yaml", "envoy-authz.yaml", "envoy-runtime.yaml"])
+def test_example_uses_nothing_that_envoy_has_removed_or_deprecated(example):
+    path = pathlib.Path(SOURCE, "contrib/integrations/envoy", example)
+    command = [peers.peer("envoy"), "--mode", "validate", "-l", "warn", "-c", path]
+    result = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert not re.search(r"\[(warning|error|critical)\]", result.stdout + result.stderr)
 
 
 @pytest.mark.main_path
