@@ -37,7 +37,10 @@ agent_server_has_cluster_id(struct agent_server *server)
 	if (server->cluster_id[0] != '\0')
 		return true;
 	cluster_status(replica_cluster(server->replica), &status);
-	if (memcmp(status.cluster_id, none, CLUSTER_ID_SIZE) == 0)
+	/* An empty member derives an id from its peers' addresses, until a peer corrects it. An
+	 * agent that took that id would refuse the real cluster. */
+	if (memcmp(status.cluster_id, none, CLUSTER_ID_SIZE) == 0 ||
+	    (status.members[0].rejoining && status.last_index <= 1))
 		return false;
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, server->cluster_id);
 	return true;
