@@ -1,6 +1,7 @@
 """Tests Raft membership changes on one cluster: leadership transfer, add, remove, recover."""
 import subprocess
 
+import pytest
 from harness.fleet import OK, STABLE_ELECTION, Agent, Controller, wait_until
 
 KEY = "eu/a/deployment/precious"
@@ -103,3 +104,44 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     two.regent_json("cluster", "member", "remove", "3")
     wait_until(lambda: is_cluster_healthy(two, 2, 4), 60, "two members vote")
     del fleet.controllers[1], fleet.controllers[3]
+
+
+def empty_members(fleet, *ids):
+    """Sets up further members as the Helm chart does, which cannot tell them from lost disks."""
+    members = [Controller(fleet.home, member_id, [], STABLE_ELECTION) for member_id in ids]
+    fleet.controllers |= {c.id: c for c in members}
+    for c in members:
+        c.join(fleet.controllers.values())
+        subprocess.run([c.argv[0], "rejoin", *c.argv[1:]], check=True, capture_output=True)
+    return members
+
+
+@pytest.mark.main_path
+@pytest.mark.parametrize("size", [3, 5])
+def test_cluster_grows_by_a_majority_of_empty_members(make_fleet, size):
+    fleet, ids = make_fleet(1, *STABLE_ELECTION), range(1, size + 1)
+    one = fleet.any()
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    members = empty_members(fleet, *ids[1:])
+    for c in members:
+        one.regent_json("cluster", "member", "add", str(c.id), f"127.0.0.1:{c.peer_port}")
+    for c in members:
+        c.start(wait=False)
+    wait_until(lambda: is_cluster_healthy(one, *ids), 60, "all members vote")
+    assert all(map(has_target, members))
+
+
+@pytest.mark.main_path
+def test_new_agent_takes_no_cluster_from_an_empty_member(make_fleet):
+    fleet = make_fleet(1, *STABLE_ELECTION)
+    one = fleet.any()
+    (two,) = empty_members(fleet, 2)
+    two.start()
+    fleet.agents["a"] = agent = Agent(fleet.home, "a", "eu", [two.agent_address], ()).start()
+    wait_until(
+        lambda: "cannot register yet" in agent.log_text() or agent.feed().get("in_sync"),
+        30,
+        agent.log_text,
+    )
+    agent.stop()
+    assert_agent_syncs(fleet, one)

@@ -748,6 +748,7 @@ start_peers(struct cluster *cluster, struct diag *diag)
 		.on_request = on_request,
 		.on_log = on_log,
 		.get_status = peer_monitor_get_status,
+		.leads_non_voter = peer_monitor_leads_non_voter,
 		.on_status = peer_monitor_on_status,
 		.on_lost = cluster_require_resync,
 		.outranks = peer_monitor_outranks,

@@ -41,6 +41,8 @@ enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8, FLAG_REMOV
 enum { FLAG_DIVERGED = 32 };
 /* Accompanies FLAG_LOST if the sender knows another data directory of the receiver. */
 enum { FLAG_OTHER_DISK = 64 };
+/* In a status: the sender is the leader, and the receiver is no voter in its configuration. */
+enum { FLAG_NON_VOTER = 128 };
 /* Flags in the second byte of a status message. */
 enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2, PEER_STATUS_LOG_STUCK = 4 };
 /* The bits above the flags hold the supported cluster format. */

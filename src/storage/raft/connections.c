@@ -419,6 +419,7 @@ status_send(struct conn *conn, enum frame_kind kind)
 {
 	struct peers *peers = conn->peers;
 	unsigned char bytes[PEER_STATUS_SIZE];
+	bool is_non_voter = peers->events.leads_non_voter(conn->peer->address.id, peers->data);
 	struct peer_status status;
 
 	peers->events.get_status(&status, peers->data);
@@ -433,23 +434,26 @@ status_send(struct conn *conn, enum frame_kind kind)
 	bytes_put_u64(bytes + 26, status.last_index);
 	bytes_put_u64(bytes + 34, (uint64_t)status.clock_ns);
 	bytes_put_u64(bytes + 42, status.digest_index);
-	(void)conn_send(conn, kind, 0, (struct str){ NULL, 0 },
+	(void)conn_send(conn, kind, is_non_voter ? FLAG_NON_VOTER : 0, (struct str){ NULL, 0 },
 	    str_from((char *)bytes, sizeof(bytes)));
 }
 
 /* Keeps the peer's first status, because later ones may already depend on this
  * member's acknowledgments. */
 static void
-record_first_status(struct peer *peer, const struct peer_status *status)
+record_first_status(struct peer *peer, const struct peer_status *status, bool leads_non_voter)
 {
 	struct rejoin_peer *first = &peer->first_status;
+	bool has_news = (status->sole_survivor && !first->sole_survivor) ||
+	    (leads_non_voter && !first->leads_non_voter);
 
-	if (first->received && first->healthy && (first->sole_survivor || !status->sole_survivor))
+	if (first->received && first->healthy && !has_news)
 		return;
 	*first = (struct rejoin_peer){ .id = peer->address.id,
 		.received = true,
 		.healthy = !status->rejoining,
 		.sole_survivor = status->sole_survivor,
+		.leads_non_voter = leads_non_voter,
 		.term = status->term,
 		.last_index = status->last_index };
 }
@@ -466,7 +470,8 @@ estimate_clock_offset(struct peer *peer, enum frame_kind kind, int64_t clock_ns)
 }
 
 static void
-handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *bytes, size_t len)
+handle_status(struct conn *conn, enum frame_kind kind, unsigned flags, const unsigned char *bytes,
+    size_t len)
 {
 	struct peer_status *status = &conn->peer->status;
 	struct peers *peers = conn->peers;
@@ -486,7 +491,7 @@ handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *byte
 	status->last_index = bytes_get_u64(bytes + 26);
 	status->digest_index = bytes_get_u64(bytes + 42);
 	estimate_clock_offset(conn->peer, kind, (int64_t)bytes_get_u64(bytes + 34));
-	record_first_status(conn->peer, status);
+	record_first_status(conn->peer, status, (flags & FLAG_NON_VOTER) != 0);
 	if (kind == KIND_PING)
 		status_send(conn, KIND_PONG);
 	else /* the refusal concerned another process with this id */
@@ -546,7 +551,7 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void
 		break;
 	case KIND_PING:
 	case KIND_PONG:
-		handle_status(conn, (enum frame_kind)kind, bytes, len);
+		handle_status(conn, (enum frame_kind)kind, flags, bytes, len);
 		break;
 	case KIND_SNAPSHOT:
 		conn_handle_snapshot(conn, flags, bytes, len);

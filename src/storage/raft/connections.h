@@ -39,6 +39,8 @@ struct peers_events {
 	    struct cluster_reply *reply, void *data);
 	void (*on_log)(enum log_level level, const char *text, void *data);
 	void (*get_status)(struct peer_status *ret_status, void *data);
+	/* Returns true if this member leads, and that peer is a spare or a learner. */
+	bool (*leads_non_voter)(uint64_t id, void *data);
 	void (*on_status)(uint64_t from, const struct peer_status *status, void *data);
 	/* A peer detected that this member lost data and must resynchronize. */
 	void (*on_lost)(const char *reason, void *data);

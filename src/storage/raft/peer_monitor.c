@@ -182,6 +182,18 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 	};
 }
 
+bool
+peer_monitor_leads_non_voter(uint64_t id, void *data)
+{
+	struct cluster *cluster = data;
+	const struct raft_configuration *conf = &cluster->raft.configuration;
+
+	for (unsigned i = 0; raft_state(&cluster->raft) == RAFT_LEADER && i < conf->n; i++)
+		if (conf->servers[i].id == id)
+			return conf->servers[i].role != RAFT_VOTER;
+	return false;
+}
+
 /* Handles a state hash mismatch. If a majority matches this member, the peer
  * must resynchronize. */
 static void

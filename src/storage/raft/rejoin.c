@@ -15,6 +15,7 @@ static bool
 knows_term(struct rejoin *rejoin, const struct rejoin_peer others[], size_t n)
 {
 	size_t majority = (n + 1) / 2 + 1, n_healthy = 0;
+	bool is_non_voter = false;
 
 	rejoin->term = 0;
 	rejoin->vote_for = 0;
@@ -25,10 +26,11 @@ knows_term(struct rejoin *rejoin, const struct rejoin_peer others[], size_t n)
 			continue;
 		rejoin->term = MAX(rejoin->term, other->term);
 		n_healthy += other->healthy;
+		is_non_voter |= other->leads_non_voter;
 		if (other->healthy && (other->sole_survivor || n == 1))
 			rejoin->vote_for = other->id;
 	}
-	return n_healthy + majority > n + 1 || rejoin->vote_for != 0;
+	return n_healthy + majority > n + 1 || rejoin->vote_for != 0 || is_non_voter;
 }
 
 /* Returns true if the configuration makes this member a voter. A non-voter need

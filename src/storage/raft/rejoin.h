@@ -14,7 +14,9 @@
  *    can rely on a lost vote.
  *
  * A new member begins in phase 2. It has no votes to forget, but its id may have
- * been a voter before, and the log takes it through those configurations.
+ * been a voter before, and the log takes it through those configurations. If it was set
+ * up like a lost disk, the leader tells it that it is no voter. Otherwise a cluster could
+ * not grow by a majority, whose members would wait for one another's terms.
  *
  * With two members, or after a forced recovery, it may vote for the sole
  * survivor, because no newer log exists.
@@ -34,6 +36,7 @@ struct rejoin_peer {
 	bool received;
 	bool healthy; /* it was not itself rejoining */
 	bool sole_survivor; /* it is a sole survivor */
+	bool leads_non_voter; /* it leads, and this member is no voter in its configuration */
 	raft_term term;
 	raft_index last_index; /* its last log index */
 };

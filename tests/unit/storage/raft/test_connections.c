@@ -133,7 +133,7 @@ on_removed(const char *why, void *data)
 }
 
 static bool
-outranks_nobody(uint64_t, void *)
+applies_to_nobody(uint64_t, void *)
 {
 	return false;
 }
@@ -143,9 +143,10 @@ static const struct peers_events events = {
 	.on_request = on_request,
 	.on_log = on_log,
 	.get_status = vitals,
+	.leads_non_voter = applies_to_nobody,
 	.on_status = on_status,
 	.on_lost = on_lost,
-	.outranks = outranks_nobody,
+	.outranks = applies_to_nobody,
 	.on_removed = on_removed,
 };
 

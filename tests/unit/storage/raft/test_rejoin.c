@@ -44,6 +44,22 @@ receive_status(unsigned i, bool whole, raft_term term, raft_index last_index)
 	others[i].last_index = last_index;
 }
 
+TEST(leader_lets_a_non_voter_follow_but_not_vote)
+{
+	const struct raft_message vote = { .type = RAFT_REQUEST_VOTE,
+		.request_vote.candidate_id = 1 };
+
+	receive_status(0, true, 7, 10);
+	receive_status(1, false, 1, 1);
+	assert_false(rejoin_step(&rejoin, &raft, others, 4));
+	assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
+	others[0].leads_non_voter = true;
+	assert_false(rejoin_step(&rejoin, &raft, others, 4));
+	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
+	assert_int_equal(rejoin.term, 7);
+	assert_true(rejoin_blocks_message(&rejoin, &vote));
+}
+
 static bool
 is_blocked(unsigned short type, raft_term term, raft_id candidate)
 {
