@@ -142,6 +142,7 @@ def assert_always(condition, seconds, description):
 _allocated_ports = set()
 _range = None  # This process's port range: (first port, lock file).
 PORT_RANGES, PORTS_PER_RANGE = 22, 1000
+KUBERNETES_PORTS = range(10248, 10260)  # The kubelet and the control plane bind these later.
 
 
 def _claim_range():
@@ -171,7 +172,7 @@ def free_port():
     assert len(_allocated_ports) < PORTS_PER_RANGE, "the port range of this run is exhausted"
     while True:
         port = _range[0] + random.randrange(PORTS_PER_RANGE)
-        if port in _allocated_ports:
+        if port in _allocated_ports or port in KUBERNETES_PORTS:
             continue
         with socket.socket() as sock:
             try:
