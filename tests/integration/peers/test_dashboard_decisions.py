@@ -330,6 +330,7 @@ def test_chart_of_a_week_has_the_decisions_of_earlier_leaders(start_fleet, chrom
         for size in sizes:
             fleet.regent_json("target", "override", WEB, "--replicas", str(size), "--note", offset)
             wait_for_size(fleet, size)
+    fleet.wait_ticks("scale", 2)  # The chart ends before the current second.
     listed = changes(fleet)
     sign_in(chromium, fleet)
     chromium.navigate("/" + WEB)
