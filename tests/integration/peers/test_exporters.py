@@ -257,6 +257,8 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
         error_rate=0.2,
         mean_latency_ms=200 * 100 / calls,
     )
+    # The samples cause two thirds of the queries, which would slow down all later tests.
+    targets.fleet.regent_json("target", "delete", f"eu/a/job/{service_name(sample)}")
 
 
 def test_init_proposes_no_service_twice(proposed):
@@ -307,6 +309,7 @@ def test_native_histogram_measures_an_slo(targets, proposed):
 def test_timer_without_buckets_lacks_nothing_until_it_has_an_slo(targets, proposed, tmp_path):
     spec = proposed["myspringboot"]
     assert "slo" not in spec
+    targets.put("myspringboot", **spec)
     targets.await_output(r"^(?!.*Missing).* requests/s", "explain", "target", "myspringboot")
     assert "returns no value" not in targets.doctor(tmp_path, **spec)
     assert "remove `slo`" in targets.doctor(tmp_path, **spec, slo={"p99_latency": "1s"})
