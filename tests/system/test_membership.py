@@ -107,7 +107,7 @@ def test_membership_changes_keep_cluster_available(make_fleet):
 
 
 def empty_members(fleet, *ids):
-    """Sets up further members as the Helm chart does, which cannot tell them from lost disks."""
+    """Initializes new members with `regentd rejoin`, as the Helm chart does."""
     members = [Controller(fleet.home, member_id, [], STABLE_ELECTION) for member_id in ids]
     fleet.controllers |= {c.id: c for c in members}
     for c in members:

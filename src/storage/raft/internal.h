@@ -243,6 +243,7 @@ void peer_monitor_get_status(struct peer_status *ret_status, void *data);
 void peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *data);
 /* Implements `outranks` of struct peers_events. */
 bool peer_monitor_outranks(uint64_t from, void *data);
+/* Implements `leads_non_voter` of struct peers_events. */
 bool peer_monitor_leads_non_voter(uint64_t id, void *data);
 /* Handles the end of a write of the member file or list. `data` is the cluster. */
 member_written_fn peer_monitor_on_written;

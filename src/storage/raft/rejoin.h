@@ -14,9 +14,10 @@
  *    can rely on a lost vote.
  *
  * A new member begins in phase 2. It has no votes to forget, but its id may have
- * been a voter before, and the log takes it through those configurations. If it was set
- * up like a lost disk, the leader tells it that it is no voter. Otherwise a cluster could
- * not grow by a majority, whose members would wait for one another's terms.
+ * been a voter before, and the log takes it through those configurations. If
+ * `regentd rejoin` initialized it, it skips phase 1 once the leader reports it as a
+ * non-voter. Without that, a majority of new members would wait forever for each
+ * other's terms.
  *
  * With two members, or after a forced recovery, it may vote for the sole
  * survivor, because no newer log exists.
