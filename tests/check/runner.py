@@ -1,8 +1,7 @@
 """One queue for the tests of all builds, so that no stage waits for its slowest test.
 
-The queue has a fixed number of slots, and each running test holds some of them. Stages start
-their tests in the order in which they arrive. The first tests of one build therefore run beside
-the last tests of the previous one.
+Stages start their tests in the order in which they arrive, as admission.py allows. The first tests
+of one build therefore run beside the last tests of the previous one.
 """
 import concurrent.futures
 import dataclasses
@@ -13,20 +12,17 @@ import shlex
 import shutil
 import threading
 
+from admission import SLOTS, SLOTS_PER_CPU, Admission
 from builds import make_text
-from commands import BUILD, CPUS, PEERS, TOP, progress, run
+from commands import BUILD, PEERS, TOP, progress, run
 from results import EXIT_TIMEOUT, count_test, read_log
-
-# Twelve is divisible by each number of tests that may share a CPU.
-SLOTS_PER_CPU = 12
-SLOTS = SLOTS_PER_CPU * CPUS
 
 # Evidence of a real bug, however rarely it shows. Such a failure is not retried.
 CRASH = re.compile(
     r"Sanitizer:|runtime error:|Assertion .* failed|with exception:| -(4|6|7|8|11)$", re.M
 )
 
-_free_slots = threading.Semaphore(SLOTS)
+_admission = Admission()
 _turn = threading.Lock()
 
 
@@ -46,13 +42,13 @@ class Test:
         try:
             return self.count(run(self.name, self.command, self.log, self.cwd, self.env))
         finally:
-            _free_slots.release(self.slots)
+            _admission.leave(self.slots)
 
 
 def automake_tests(build, names, per_cpu, driver=None):
     """Returns a Test for each name in TESTS, which runs as it would under `make check`.
 
-    `per_cpu` is the number of such tests that may share a CPU. `driver` replaces the command
+    `per_cpu` is the most of such tests that may share a CPU. `driver` replaces the command
     that the Makefile puts before each test, and may use its variables.
     """
     setup, program_driver, python_driver = make_text(
@@ -75,7 +71,7 @@ def automake_tests(build, names, per_cpu, driver=None):
 
 
 def run_once(label, tests):
-    """Starts the tests in order, each when enough slots are free. Returns their Results."""
+    """Starts the tests in order, each when the machine has room. Returns their Results."""
     futures = []
 
     def describe():
@@ -86,8 +82,7 @@ def run_once(label, tests):
     with progress(label, describe), concurrent.futures.ThreadPoolExecutor(SLOTS) as pool:
         with _turn:
             for test in tests:
-                for _ in range(test.slots):
-                    _free_slots.acquire()
+                _admission.enter(test.slots)
                 futures.append(pool.submit(test.run))
         return [future.result() for future in futures]
 

@@ -16,11 +16,12 @@ import subprocess
 import analyzer
 import gcov
 import selection
+from admission import SLOTS_PER_CPU
 from analyzer import CLANG
 from builds import configure, environment, make, make_variable, step
 from commands import BUILD, CPUS, HERE, PEERS, TOP, progress, run
 from results import Result, count_cases, count_test, failure, read_log
-from runner import SLOTS_PER_CPU, Test, automake_tests, run_once, run_tests
+from runner import Test, automake_tests, run_once, run_tests
 
 # The unit tests that cannot run under qemu-user, with the reason.
 QEMU_SKIPS = {
@@ -192,7 +193,7 @@ def test(tier):
     """Run the tests in the optimized build; under --ci, those that do not run under ASan."""
     marker = selection.MAIN_PATH_MARKER if tier == "ci" else ""
     env = {"LIMIT_SEEDS": "10"} if tier in ("full", "long") else None
-    # Four tests share a CPU, because most of these wait for daemons.
+    # Up to four tests share a CPU, because most of these wait for daemons.
     yield from run_in("gcc", selection.optimized_tests(tier), 4, env, marker=marker)
 
 

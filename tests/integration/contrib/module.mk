@@ -4,6 +4,7 @@ contrib_tests = \
 	tests/integration/contrib/test_bench.py \
 	tests/integration/contrib/test_certificate_remedies.py \
 	tests/integration/contrib/test_check.py \
+	tests/integration/contrib/test_check_admission.py \
 	tests/integration/contrib/test_identity.py \
 	tests/integration/contrib/test_install.py \
 	tests/integration/contrib/test_linters.py \
