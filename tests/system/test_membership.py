@@ -131,6 +131,24 @@ def test_cluster_grows_by_a_majority_of_empty_members(make_fleet, size):
     assert all(map(has_target, members))
 
 
+def test_new_members_that_wait_for_a_silent_one_advise_no_recovery(make_fleet):
+    fleet = make_fleet(1, *STABLE_ELECTION)
+    one = fleet.any()
+    members = empty_members(fleet, 2, 3, 4, 5)
+    for c in members:
+        one.regent_json("cluster", "member", "add", str(c.id), f"127.0.0.1:{c.peer_port}")
+    *early, late = members
+    for c in early:
+        c.start(wait=False)
+    for c in early:
+        c.wait_log("waits for the other members to start")
+    one.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    late.start(wait=False)
+    wait_until(lambda: is_cluster_healthy(one, 1, 2, 3, 4, 5), 60, "all members vote")
+    assert all(map(has_target, members))
+    assert not any("cluster recover" in c.log_text() for c in members)
+
+
 @pytest.mark.main_path
 def test_new_agent_takes_no_cluster_from_an_empty_member(make_fleet):
     fleet = make_fleet(1, *STABLE_ELECTION)

@@ -140,13 +140,24 @@ has_survivor(const struct cluster_status *status)
 	return false;
 }
 
+/* A new member's list of voters is only its own setting, so the cluster may have a leader. */
+static bool
+reaches_leader(const struct cluster_status *status)
+{
+	for (size_t i = 0; i < status->n_members; i++)
+		if (status->members[i].connected && status->members[i].role == CLUSTER_LEADER)
+			return true;
+	return false;
+}
+
 /* Logs when the leader is lost or back, and repeats the warning periodically. */
 static void
 check_leader(struct peer_health *health, const struct cluster_status *status, size_t n_voters,
     size_t n_reachable)
 {
 	int64_t now = clock_mono_ns();
-	bool needs_recovery = is_stuck(status, n_voters) && has_survivor(status);
+	bool needs_recovery = is_stuck(status, n_voters) && has_survivor(status) &&
+	    !reaches_leader(status);
 
 	if (status->leader_id != 0) {
 		if (health->warned_ns != 0)

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "storage/raft/config_codec.h"
 #include "storage/raft/internal.h"
 
 /* Watchdog ticks between writes of the acknowledged indexes. */
@@ -186,12 +187,10 @@ bool
 peer_monitor_leads_non_voter(uint64_t id, void *data)
 {
 	struct cluster *cluster = data;
-	const struct raft_configuration *conf = &cluster->raft.configuration;
+	const struct raft_server *server = conf_find(&cluster->raft.configuration, id);
 
-	for (unsigned i = 0; raft_state(&cluster->raft) == RAFT_LEADER && i < conf->n; i++)
-		if (conf->servers[i].id == id)
-			return conf->servers[i].role != RAFT_VOTER;
-	return false;
+	return raft_state(&cluster->raft) == RAFT_LEADER && server != NULL &&
+	    server->role != RAFT_VOTER;
 }
 
 /* Handles a state hash mismatch. If a majority matches this member, the peer

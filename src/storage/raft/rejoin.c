@@ -14,7 +14,7 @@ rejoin_leader(const struct raft *raft)
 static bool
 knows_term(struct rejoin *rejoin, const struct rejoin_peer others[], size_t n)
 {
-	size_t majority = (n + 1) / 2 + 1, n_healthy = 0;
+	size_t majority = (n + 1) / 2 + 1, n_received = 0, n_healthy = 0;
 	bool is_non_voter = false;
 
 	rejoin->term = 0;
@@ -25,12 +25,15 @@ knows_term(struct rejoin *rejoin, const struct rejoin_peer others[], size_t n)
 		if (!other->received)
 			continue;
 		rejoin->term = MAX(rejoin->term, other->term);
+		n_received++;
 		n_healthy += other->healthy;
 		is_non_voter |= other->leads_non_voter;
 		if (other->healthy && (other->sole_survivor || n == 1))
 			rejoin->vote_for = other->id;
 	}
-	return n_healthy + majority > n + 1 || rejoin->vote_for != 0 || is_non_voter;
+	/* The leader may be a deposed one, and a silent peer the only one that knows it. */
+	return n_healthy + majority > n + 1 || rejoin->vote_for != 0 ||
+	    (is_non_voter && n_received == n);
 }
 
 /* Returns true if the configuration makes this member a voter. A non-voter need

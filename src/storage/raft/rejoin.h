@@ -15,9 +15,9 @@
  *
  * A new member begins in phase 2. It has no votes to forget, but its id may have
  * been a voter before, and the log takes it through those configurations. If
- * `regentd rejoin` initialized it, it skips phase 1 once the leader reports it as a
- * non-voter. Without that, a majority of new members would wait forever for each
- * other's terms.
+ * `regentd rejoin` initialized it, phase 1 also ends once a leader reports it as a
+ * non-voter and all peers have sent their terms, even the empty ones. Without that,
+ * a majority of new members would wait forever for each other.
  *
  * With two members, or after a forced recovery, it may vote for the sole
  * survivor, because no newer log exists.

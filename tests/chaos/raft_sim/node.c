@@ -291,6 +291,14 @@ restore_disk_image(struct node *node)
 	image->in_use = true;
 }
 
+static bool
+leads_non_voter(const struct node *node, const struct node *other)
+{
+	const struct raft_server *server = conf_find(&node->raft.configuration, other->id);
+
+	return node->raft.state == RAFT_LEADER && server != NULL && server->role != RAFT_VOTER;
+}
+
 /* Collects the status of all reachable peers, which members exchange when they
  * connect. */
 static void
@@ -301,14 +309,19 @@ collect_peer_status(struct node *node)
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *other = &sim->nodes[i];
 		struct rejoin_peer *peer = &node->peer_status[i];
+		bool has_news;
 
-		if (other == node || !other->up || (peer->received && peer->healthy) ||
+		if (other == node || !other->up)
+			continue;
+		has_news = !peer->leads_non_voter && leads_non_voter(other, node);
+		if ((peer->received && peer->healthy && !has_news) ||
 		    other->paused_until > sim->now || sim->net.cut_until[i][node->i] > sim->now ||
 		    sim->net.cut_until[node->i][i] > sim->now || !sim_peers_connect(node, other))
 			continue;
 		*peer = (struct rejoin_peer){ .id = other->id,
 			.received = true,
 			.healthy = !other->rejoining,
+			.leads_non_voter = leads_non_voter(other, node),
 			.term = shim_durable_term(other->guard),
 			.last_index = raft_last_index((struct raft *)&other->raft) };
 	}

@@ -50,7 +50,8 @@ TEST(leader_lets_a_non_voter_follow_but_not_vote)
 		.request_vote.candidate_id = 1 };
 
 	receive_status(0, true, 7, 10);
-	receive_status(1, false, 1, 1);
+	for (unsigned i = 1; i < 4; i++)
+		receive_status(i, false, 1, 1);
 	assert_false(rejoin_step(&rejoin, &raft, others, 4));
 	assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
 	others[0].leads_non_voter = true;
@@ -58,6 +59,22 @@ TEST(leader_lets_a_non_voter_follow_but_not_vote)
 	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	assert_int_equal(rejoin.term, 7);
 	assert_true(rejoin_blocks_message(&rejoin, &vote));
+}
+
+/* A later leader has promoted this member, and counted on the disk that it then lost. */
+TEST(deposed_leader_cannot_make_a_voter_follow_it)
+{
+	const struct raft_message append = { .type = RAFT_APPEND_ENTRIES,
+		.append_entries.term = 7 };
+
+	others[0].leads_non_voter = true;
+	for (unsigned i = 0; i < 4; i++) {
+		assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
+		receive_status(i, i == 0 || i == 3, i == 3 ? 8 : 7, 10);
+		assert_false(rejoin_step(&rejoin, &raft, others, 4));
+		assert_true(rejoin_blocks_message(&rejoin, &append));
+	}
+	assert_int_equal(rejoin.term, 8);
 }
 
 static bool
