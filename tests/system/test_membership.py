@@ -1,4 +1,5 @@
 """Tests Raft membership changes on one cluster: leadership transfer, add, remove, recover."""
+import shutil
 import subprocess
 
 import pytest
@@ -147,6 +148,28 @@ def test_new_members_that_wait_for_a_silent_one_advise_no_recovery(make_fleet):
     wait_until(lambda: is_cluster_healthy(one, 1, 2, 3, 4, 5), 60, "all members vote")
     assert all(map(has_target, members))
     assert not any("cluster recover" in c.log_text() for c in members)
+
+
+def test_member_with_old_peers_waits_for_the_later_members(make_fleet):
+    """Members 4 and 5 could have elected a leader with the lost disk, behind a partition."""
+    fleet = make_fleet(3, *STABLE_ELECTION)
+    one, two, _ = fleet.controllers.values()
+    later = empty_members(fleet, 4, 5)
+    for c in later:
+        one.regent_json("cluster", "member", "add", str(c.id), f"127.0.0.1:{c.peer_port}")
+        c.start(wait=False)
+    wait_until(lambda: is_cluster_healthy(one, 1, 2, 3, 4, 5), 60, "all members vote")
+    for c in two, *later:
+        c.kill()
+    shutil.rmtree(two.folder)
+    subprocess.run([two.argv[0], "rejoin", *two.argv[1:]], check=True, capture_output=True)
+    two.start(wait=False)
+    wait_until(lambda: f":{later[1].peer_port}" in two.regent("cluster", "status").out, 30, "five")
+    later[0].start()
+    wait_until(lambda: one.regent("target", "put", KEY, "-", stdin=SPEC).code == OK, 60, "a write")
+    later[1].start()
+    wait_until(lambda: is_cluster_healthy(one, 1, 2, 3, 4, 5), 60, "all members vote again")
+    assert has_target(two)
 
 
 @pytest.mark.main_path

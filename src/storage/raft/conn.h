@@ -27,7 +27,8 @@ enum {
 	REDIAL_MIN_MS = 100,
 	REDIAL_MAX_MS = 2000,
 	REDIAL_REFUSED_MS = 5000,
-	/* Fixed part of a hello message. The sender's address follows. */
+	/* Fixed part of a hello message. The sender's address, a NUL and its member list
+	 * follow. */
 	PEER_HELLO_SIZE = CLUSTER_ID_SIZE + 8 + 8 + 2 * MEMBER_RANDOM_SIZE + 8 + 8 + 1 +
 	    MEMBER_RECENT_RUNS * MEMBER_RUN_PREFIX_SIZE + 8,
 	PEER_STATUS_SIZE = 2 + 6 * 8,

@@ -6,8 +6,8 @@
  * reassembled separately, so heartbeats overtake a snapshot, which is sent
  * under flow control.
  *
- * A later version may add kinds and flags, and append bytes to a status, or to a hello after a
- * NUL. This version ignores all of those.
+ * A later version may add kinds and flags, and append bytes to a status, or to a hello after its
+ * member list. This version ignores all of those.
  *
  * A connection carries no traffic until each side has accepted the other's
  * hello (member_check()). A refused peer receives the reason and redials
@@ -117,12 +117,16 @@ conf_index(const struct peers *peers)
 static void
 hello_send(struct conn *conn, enum frame_kind kind, uint64_t to)
 {
+	const char *address = conn->peers->member->address;
 	unsigned char hello[PEER_HELLO_SIZE];
+	struct buf rest = { 0 };
 
 	peer_hello_encode(conn->peers, to, hello);
-	if (conn_send(conn, kind, 0, str_from((char *)hello, sizeof(hello)),
-		str_from_c(conn->peers->member->address)) != OK)
+	buf_add(&rest, address, strlen(address) + 1);
+	member_list_encode(conn->peers, &rest);
+	if (conn_send(conn, kind, 0, str_from((char *)hello, sizeof(hello)), buf_str(&rest)) != OK)
 		net_stream_close(conn->stream);
+	buf_fini(&rest);
 }
 
 /* Records a refusal and logs it once per distinct reason. */
@@ -202,6 +206,20 @@ is_connected(const struct peer *peer, const struct conn *conn)
 static enum err add_peer(struct peers *peers, const struct cluster_peer *address,
     struct diag *diag);
 
+/* Adds a peer, or records another address of a known one. */
+static void
+ensure_peer(struct peers *peers, const struct cluster_peer *member)
+{
+	struct peer *peer = peers_get(peers, member->id);
+	struct diag diag = { 0 };
+
+	if (peer != NULL)
+		set_alt_address(peer, member->address);
+	else if (add_peer(peers, member, &diag) != OK)
+		peers_log(peers, LOG_ERROR, "cannot add peer: member=%" PRIu64 " error=%s",
+		    member->id, diag.text);
+}
+
 /* Handles a hello from an unknown id. A sender with a newer configuration may
  * have joined since, and may even be the leader, so it is accepted. Any other
  * sender is not a member. */
@@ -250,6 +268,19 @@ identify_peer(struct conn *conn, const struct member_hello *hello)
 	}
 	refuse(conn, conn->peer, 0, diag.text);
 	return NULL;
+}
+
+/* A member that has lost its disk knows only its setting `peers`, which may be from before the
+ * cluster grew. The members that it lacks may be the only ones that know the latest term. */
+static void
+add_listed_peers(struct peers *peers, const struct member_hello *hello)
+{
+	if (peers->member->phase != MEMBER_REJOINING || hello->rejoining || !hello->newer)
+		return;
+	for (size_t i = 0; i < hello->n_members; i++)
+		if (hello->members[i].id != peers->member->id &&
+		    !peers_has(peers, hello->members[i].id))
+			ensure_peer(peers, &hello->members[i]);
 }
 
 /* Accepts or refuses the peer's hello. */
@@ -307,6 +338,7 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 	peer->status.format = 0;
 	peer->conf_index = MAX(peer->conf_index, hello.conf_index);
 	set_alt_address(peer, hello.address);
+	add_listed_peers(peers, &hello);
 	if (conn->inbound) {
 		if (peer->in != NULL && peer->in->stream != NULL)
 			net_stream_close(peer->in->stream);
@@ -834,7 +866,6 @@ void
 peers_set(struct peers *peers, const struct cluster_peer members[], size_t n, uint64_t conf_index,
     bool settled)
 {
-	struct diag diag = { 0 };
 	size_t k;
 
 	for (size_t i = peers->n; settled && i-- > 0;) {
@@ -845,15 +876,8 @@ peers_set(struct peers *peers, const struct cluster_peer members[], size_t n, ui
 		if (k == n && peer->conf_index <= conf_index)
 			drop_peer(peers, i);
 	}
-	for (size_t i = 0; i < n; i++) {
-		struct peer *peer = peers_get(peers, members[i].id);
-
-		if (peer != NULL)
-			set_alt_address(peer, members[i].address);
-		else if (add_peer(peers, &members[i], &diag) != OK)
-			peers_log(peers, LOG_ERROR, "cannot add peer: member=%" PRIu64 " error=%s",
-			    members[i].id, diag.text);
-	}
+	for (size_t i = 0; i < n; i++)
+		ensure_peer(peers, &members[i]);
 }
 
 bool

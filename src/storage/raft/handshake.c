@@ -42,7 +42,7 @@ bool
 peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hello)
 {
 	const unsigned char *p = in;
-	size_t address_len;
+	size_t address_len, list_at;
 
 	if (len < PEER_HELLO_SIZE)
 		return false;
@@ -53,6 +53,10 @@ peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hell
 	hello->address[address_len] = 0;
 	if (!is_address(hello->address))
 		return false;
+	/* An earlier version sends no member list. */
+	list_at = MIN(PEER_HELLO_SIZE + address_len + 1, len);
+	hello->n_members = 0;
+	(void)member_list_decode(in + list_at, len - list_at, hello->members, &hello->n_members);
 
 	memcpy(hello->cluster_id, p, CLUSTER_ID_SIZE);
 	p += CLUSTER_ID_SIZE;

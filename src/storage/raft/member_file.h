@@ -108,6 +108,8 @@ struct member_hello {
 	uint64_t conf_index; /* its configuration index */
 	bool newer; /* set by the receiver if that index is above its own */
 	char address[NET_ADDRESS_TEXT_MAX]; /* its advertised address */
+	struct cluster_peer members[CLUSTER_MEMBERS_MAX]; /* those that it knows */
+	size_t n_members;
 };
 
 /* Validates a peer's hello. `connected` means that the previously accepted
