@@ -1,5 +1,7 @@
 """Tests Raft membership changes on one cluster: leadership transfer, add, remove, recover."""
 import shutil
+import socket
+import struct
 import subprocess
 
 import pytest
@@ -150,7 +152,19 @@ def test_new_members_that_wait_for_a_silent_one_advise_no_recovery(make_fleet):
     assert not any("cluster recover" in c.log_text() for c in members)
 
 
-def test_member_with_old_peers_waits_for_the_later_members(make_fleet):
+def await_hello(sender, stopped):
+    """Listens in place of a stopped member, until `sender` has dialed it."""
+    with socket.create_server(("127.0.0.1", stopped.peer_port)) as listener:
+        listener.settimeout(30)
+
+        def is_from_sender():
+            with listener.accept()[0] as connection:
+                return struct.pack(">QQ", sender.id, stopped.id) in connection.recv(4096)
+
+        wait_until(is_from_sender, 30, f"member {sender.id} dials member {stopped.id}")
+
+
+def test_member_with_old_peers_asks_the_later_members(make_fleet):
     """Members 4 and 5 could have elected a leader with the lost disk, behind a partition."""
     fleet = make_fleet(3, *STABLE_ELECTION)
     one, two, _ = fleet.controllers.values()
@@ -164,7 +178,8 @@ def test_member_with_old_peers_waits_for_the_later_members(make_fleet):
     shutil.rmtree(two.folder)
     subprocess.run([two.argv[0], "rejoin", *two.argv[1:]], check=True, capture_output=True)
     two.start(wait=False)
-    wait_until(lambda: f":{later[1].peer_port}" in two.regent("cluster", "status").out, 30, "five")
+    for c in later:
+        await_hello(two, c)
     later[0].start()
     wait_until(lambda: one.regent("target", "put", KEY, "-", stdin=SPEC).code == OK, 60, "a write")
     later[1].start()
