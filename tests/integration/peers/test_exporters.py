@@ -181,16 +181,25 @@ def proposed(prometheus, tmp_path_factory):
 
 
 class Targets:
-    def __init__(self, fleet):
-        self.fleet = fleet
+    """Creates a proposed target only once a test needs it. All at once make over 100 queries in a
+    tick, which a busy Prometheus cannot answer in time."""
+
+    def __init__(self, fleet, proposed):
+        self.fleet, self.waiting = fleet, dict(proposed)
         fleet.agent("n1", "eu").observe(1)
 
     def put(self, name, **spec):
+        self.waiting.pop(name, None)
         spec = {"min": 1, "max": 20, "mode": "observe", "concurrency": 4} | spec
         spec |= {"actuator": {"agent": "n1"}, "histogram": spec["histogram"] + RANGE}
         self.fleet.regent_json("target", "put", f"eu/a/job/{name}", "-", stdin=json.dumps(spec))
 
+    def put_proposed(self, name):
+        if name in self.waiting:
+            self.put(name, **self.waiting[name])
+
     def input(self, name):
+        self.put_proposed(name)
         return self.fleet.regent_json("explain", "target", name).get("now", {}).get("input", {})
 
     def await_metrics(self, name, **expected):
@@ -224,14 +233,10 @@ class Targets:
 
 @pytest.fixture(scope="module")
 def targets(prometheus, proposed):
-    # A tick makes over 100 queries. They, and those of `doctor`, must end within the interval, so
-    # a busy machine needs the default one.
+    # The queries of a tick, and those of `doctor`, must end within the interval, so a busy machine
+    # needs the default one.
     with running_fleet(0, "--prometheus-url", prometheus) as fleet:
-        targets = Targets(fleet)
-        for name, spec in proposed.items():
-            if not name.startswith("beside"):
-                targets.put(name, **spec)
-        yield targets
+        yield Targets(fleet, proposed)
 
 
 @pytest.mark.main_path
@@ -251,13 +256,15 @@ def test_target_of_init_reads_the_calls_of_a_sample(targets, proposed, sample):
     # FastAPI's finest histogram has no labels, so it includes the 30 health checks.
     calls = 130 if sample == "fastapi" else 100
     assert service_name(sample) in proposed
+    # The next samples share this one's tick.
+    for upcoming in list(SAMPLES)[list(SAMPLES).index(sample) :][:6]:
+        targets.put_proposed(service_name(upcoming))
     targets.await_metrics(
         service_name(sample),
         request_rate=calls / SAMPLE_S,
         error_rate=0.2,
         mean_latency_ms=200 * 100 / calls,
     )
-    # The samples cause two thirds of the queries, which would slow down all later tests.
     targets.fleet.regent_json("target", "delete", f"eu/a/job/{service_name(sample)}")
 
 
