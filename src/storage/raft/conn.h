@@ -147,6 +147,15 @@ struct peers {
 void peers_log(struct peers *peers, enum log_level level, const char *fmt, ...) PRINTF_LIKE(3, 4);
 /* Returns the peer with this id, or NULL. */
 struct peer *peers_get(const struct peers *peers, uint64_t id);
+/* Adds a peer that is not known yet. */
+[[nodiscard]] enum err peers_add(struct peers *peers, const struct cluster_peer *address,
+    struct diag *diag);
+/* Adds a peer, or records another address of a known one. */
+void peers_ensure(struct peers *peers, const struct cluster_peer *member);
+/* Records an alternative address, which is dialed when the current one fails. */
+void peer_set_alt_address(struct peer *peer, const char *address);
+/* Sends this member's status as a ping or a pong. */
+void conn_send_status(struct conn *conn, enum frame_kind kind);
 
 /* Encodes the fixed part of this member's hello to member `to`. */
 void peer_hello_encode(const struct peers *peers, uint64_t to, unsigned char out[PEER_HELLO_SIZE]);
@@ -157,6 +166,19 @@ void member_list_encode(const struct peers *peers, struct buf *out);
 /* Decodes a member list. Returns the bytes consumed, or 0 if it is malformed. */
 size_t member_list_decode(const unsigned char *bytes, size_t len,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n);
+/* Sends this member's hello to member `to`. */
+void conn_send_hello(struct conn *conn, enum frame_kind kind, uint64_t to);
+/* Records a refusal and logs it once per distinct reason. */
+void peers_record_refusal(struct peers *peers, struct peer *peer, const char *text);
+/* Refuses the peer. The reason is preceded by the cluster id and member list
+ * for FLAG_LOST, and by the configuration index for FLAG_REMOVED. */
+void conn_refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text);
+/* Checks that the peer's certificate, if TLS is used, identifies member `id`. */
+[[nodiscard]] enum err conn_check_identity(const struct conn *conn, uint64_t id, struct diag *diag);
+/* Accepts or refuses the peer's hello. */
+void conn_handle_hello(struct conn *conn, const unsigned char *bytes, size_t len);
+/* Handles a refusal by the peer. */
+void conn_handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes, size_t len);
 
 /* Sends one frame: the header, `head`, and `body`. */
 [[nodiscard]] enum err conn_send(struct conn *conn, enum frame_kind kind, unsigned flags,

@@ -1,7 +1,15 @@
-/* Encoding of the peer handshake: the hello message and the member list. */
+/* The peer handshake. A connection carries no traffic until each side has accepted the other's
+ * hello (member_check()). A refused peer receives the reason and redials slowly.
+ *
+ * With mutual TLS, the certificate identifies the peer and the hello only describes its disk. In
+ * plaintext, which is limited to one host, the hello is trusted. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "storage/raft/conn.h"
+
+/* Encoding */
 
 void
 peer_hello_encode(const struct peers *peers, uint64_t to, unsigned char out[PEER_HELLO_SIZE])
@@ -116,4 +124,320 @@ member_list_decode(const unsigned char *bytes, size_t len,
 	}
 	*ret_n = n;
 	return at;
+}
+
+/* Acceptance and refusal */
+
+static uint64_t
+conf_index(const struct peers *peers)
+{
+	struct peer_status status;
+
+	peers->events.get_status(&status, peers->data);
+	return status.conf_index;
+}
+
+void
+conn_send_hello(struct conn *conn, enum frame_kind kind, uint64_t to)
+{
+	const char *address = conn->peers->member->address;
+	unsigned char hello[PEER_HELLO_SIZE];
+	struct buf rest = { 0 };
+
+	peer_hello_encode(conn->peers, to, hello);
+	buf_add(&rest, address, strlen(address) + 1);
+	member_list_encode(conn->peers, &rest);
+	if (conn_send(conn, kind, 0, str_from((char *)hello, sizeof(hello)), buf_str(&rest)) != OK)
+		net_stream_close(conn->stream);
+	buf_fini(&rest);
+}
+
+void
+peers_record_refusal(struct peers *peers, struct peer *peer, const char *text)
+{
+	if (peer != NULL) {
+		if (strcmp(peer->refused, text) == 0)
+			return;
+		snprintf(peer->refused, sizeof(peer->refused), "%s", text);
+	}
+	peers_log(peers, LOG_WARN, "peer connection refused: member=%" PRIu64 " error=%s",
+	    peer != NULL ? peer->address.id : 0, text);
+}
+
+void
+conn_refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
+{
+	struct buf prefix = { 0 };
+	unsigned char index[8];
+
+	if (flags & FLAG_LOST) {
+		buf_add(&prefix, conn->peers->member->cluster_id, CLUSTER_ID_SIZE);
+		member_list_encode(conn->peers, &prefix);
+	} else if (flags == FLAG_REMOVED) {
+		bytes_put_u64(index, conf_index(conn->peers));
+		buf_add(&prefix, index, sizeof(index));
+	}
+	peers_record_refusal(conn->peers, peer, text);
+	(void)conn_send(conn, KIND_REFUSED, flags, buf_str(&prefix), str_from_c(text));
+	buf_fini(&prefix);
+	net_stream_finish(conn->stream);
+}
+
+enum err
+conn_check_identity(const struct conn *conn, uint64_t id, struct diag *diag)
+{
+	const struct pki_identity *identity = net_stream_identity(conn->stream);
+	char uri[PKI_URI_MAX];
+
+	if (identity == NULL || (identity->kind == PKI_MEMBER && identity->member == id))
+		return OK;
+	pki_identity_write(identity, uri);
+	return err_set(diag, ERR_REFUSED, "at %s is %s, not member %" PRIu64,
+	    net_stream_peer(conn->stream), uri, id);
+}
+
+static void
+conn_ready(struct conn *conn)
+{
+	struct peers *peers = conn->peers;
+	struct peer *peer = conn->peer;
+
+	conn->ready = true;
+	net_stream_mark_authenticated(conn->stream);
+	peer->contact_ms = uv_now(peers->loop);
+	if (conn->inbound)
+		return;
+	peer->dial_wait_ms = REDIAL_MIN_MS;
+	peer->ping_at_ms = 0;
+	peer->refused[0] = peer->error[0] = 0;
+	peers_log(peers, LOG_INFO, "connected to peer: member=%" PRIu64 " address=%s",
+	    peer->address.id, peer->address.address);
+}
+
+/* Returns true if the peer has a ready connection other than `conn`. */
+static bool
+is_connected(const struct peer *peer, const struct conn *conn)
+{
+	return (peer->in != NULL && peer->in != conn && peer->in->ready) ||
+	    (peer->out != NULL && peer->out != conn && peer->out->ready);
+}
+
+/* Handles a hello from an unknown id. A sender with a newer configuration may
+ * have joined since, and may even be the leader, so it is accepted. Any other
+ * sender is not a member. */
+static struct peer *
+handle_unknown_peer(struct conn *conn, const struct member_hello *hello)
+{
+	const struct member *member = conn->peers->member;
+	struct cluster_peer address = { .id = hello->from };
+	struct diag diag = { 0 };
+
+	memcpy(address.address, hello->address, sizeof(address.address));
+	if (hello->conf_index > conf_index(conn->peers) &&
+	    (member_is_joining(member) ||
+		memcmp(member->cluster_id, hello->cluster_id, CLUSTER_ID_SIZE) == 0)) {
+		if (peers_add(conn->peers, &address, &diag) == OK)
+			return peers_get(conn->peers, hello->from);
+		conn_refuse(conn, NULL, 0, diag.text);
+		return NULL;
+	}
+	if (hello->conf_index != 0)
+		(void)err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not in the cluster, or was removed", hello->from);
+	else
+		(void)err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64
+		    " is not in the cluster yet: regent cluster member add %" PRIu64 " %s adds it",
+		    hello->from, hello->from, hello->address);
+	conn_refuse(conn, NULL, FLAG_REMOVED, diag.text);
+	return NULL;
+}
+
+/* Returns the peer that sent the hello, or NULL after refusing it. */
+static struct peer *
+identify_peer(struct conn *conn, const struct member_hello *hello)
+{
+	struct peer *peer = peers_get(conn->peers, hello->from);
+	struct diag diag = { 0 };
+
+	if (conn_check_identity(conn, hello->from, &diag) == OK) {
+		if (peer == NULL && conn->peer == NULL)
+			return handle_unknown_peer(conn, hello);
+		if (conn->peer == NULL || conn->peer == peer)
+			return peer;
+		(void)err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not the member that was dialed", hello->from);
+	}
+	conn_refuse(conn, conn->peer, 0, diag.text);
+	return NULL;
+}
+
+/* A member that has lost its disk knows only its setting `peers`, which may be from before the
+ * cluster grew. The members that it lacks may be the only ones that know the latest term. */
+static void
+add_listed_peers(struct peers *peers, const struct member_hello *hello)
+{
+	if (peers->member->phase != MEMBER_REJOINING || hello->rejoining || !hello->newer)
+		return;
+	for (size_t i = 0; i < hello->n_members; i++)
+		if (hello->members[i].id != peers->member->id &&
+		    !peers_has(peers, hello->members[i].id))
+			peers_ensure(peers, &hello->members[i]);
+}
+
+void
+conn_handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
+{
+	struct peers *peers = conn->peers;
+	struct member_hello hello;
+	struct diag diag = { 0 };
+	struct peer *peer;
+	bool changed = false;
+	enum err e;
+
+	if (!peer_hello_decode(bytes, len, &hello)) {
+		net_stream_close(conn->stream);
+		return;
+	}
+	peer = identify_peer(conn, &hello);
+	if (peer == NULL)
+		return;
+	hello.newer = hello.conf_index > conf_index(peers);
+	e = member_check(peers->member, &hello, is_connected(peer, conn), &changed, &diag);
+	if (hello.rejoining) {
+		peer->resync_reason[0] = 0;
+		/* Raft messages may be sent to it before its first status arrives. */
+		peer->status.rejoining = true;
+		peer->status.last_index = hello.last_index;
+	}
+	if (e == OK && peer->resync_reason[0] != 0) {
+		conn_refuse(conn, peer, FLAG_LOST | FLAG_DIVERGED, peer->resync_reason);
+		return;
+	}
+	if (e != OK) {
+		/* Let the peer check this member first. If the outdated disk is ours, the
+		 * peer disconnects and does not resynchronize needlessly. */
+		if (e == ERR_CONFLICT && conn->inbound)
+			conn_send_hello(conn, KIND_WELCOME, hello.from);
+		if (e == ERR_CONFLICT)
+			conn_refuse(conn, peer, FLAG_LOST | FLAG_OTHER_DISK, diag.text);
+		else
+			conn_refuse(conn, peer, e == ERR_STALE ? FLAG_LOST : 0, diag.text);
+		return;
+	}
+	/* The peer is accepted only once its identity is durable. */
+	if (changed)
+		member_writer_save(peers->writer);
+	peer->is_unsaved |= changed;
+	if (peer->is_unsaved) {
+		buf_clear(&conn->hello);
+		buf_add(&conn->hello, bytes, len);
+		return;
+	}
+	conn->peer = peer;
+	/* The peer may have restarted with another version, which only its next status shows. */
+	peer->status.format = 0;
+	peer->conf_index = MAX(peer->conf_index, hello.conf_index);
+	peer_set_alt_address(peer, hello.address);
+	add_listed_peers(peers, &hello);
+	if (conn->inbound) {
+		if (peer->in != NULL && peer->in->stream != NULL)
+			net_stream_close(peer->in->stream);
+		peer->in = conn;
+		peer->dial_at_ms = 0; /* redial now, even after a refusal */
+		conn_send_hello(conn, KIND_WELCOME, hello.from);
+	}
+	conn_ready(conn);
+}
+
+/* Each hello is checked again, because another process may have claimed the id meanwhile. */
+void
+peers_resume_handshakes(struct peers *peers)
+{
+	if (peers->closing || !member_writer_is_durable(peers->writer))
+		return;
+	for (size_t i = 0; i < peers->n; i++)
+		peers->peers[i]->is_unsaved = false;
+	for (struct conn *conn = peers->conns; conn != NULL; conn = conn->next) {
+		struct buf hello = conn->hello;
+
+		conn->hello = (struct buf){ 0 };
+		if (hello.len != 0)
+			conn_handle_hello(conn, (const unsigned char *)hello.data, hello.len);
+		buf_fini(&hello);
+	}
+}
+
+/* Handles an order to resynchronize. */
+static void
+handle_resync_order(struct peers *peers, unsigned flags,
+    const unsigned char cluster_id[CLUSTER_ID_SIZE], const struct cluster_peer group[], size_t n,
+    const char *text)
+{
+	memcpy(peers->member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
+	member_writer_save_group(peers->writer, group, n);
+	if (!(flags & FLAG_DIVERGED)) {
+		peers->events.on_lost(text, peers->data);
+		return;
+	}
+	/* A last status lets every peer see the mismatch, and report why this member is gone. */
+	for (size_t i = 0; i < peers->n; i++)
+		if (peers->peers[i]->out != NULL && peers->peers[i]->out->ready)
+			conn_send_status(peers->peers[i]->out, KIND_PING);
+	peers->events.on_diverged(text, peers->data);
+}
+
+/* Returns true if this member or a peer knows the configuration at `index` or a
+ * later one, which makes a removal notice for that index outdated. */
+static bool
+knows_config(const struct peers *peers, uint64_t index)
+{
+	for (size_t i = 0; i < peers->n; i++)
+		if (peers->peers[i]->conf_index >= index)
+			return true;
+	return conf_index(peers) >= index;
+}
+
+/* Returns false if this member has no data yet, so that a refusal may precede its addition. */
+static bool
+has_been_member(const struct peers *peers)
+{
+	return conf_index(peers) > (peers->member->phase == MEMBER_REJOINING ? 1 : 0);
+}
+
+void
+conn_handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes, size_t len)
+{
+	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
+	struct peers *peers = conn->peers;
+	uint64_t id = conn->peer == NULL ? 0 : conn->peer->address.id;
+	const unsigned char *prefix = bytes;
+	char text[DIAG_TEXT_MAX];
+	size_t n, skipped = 0;
+
+	if ((flags & FLAG_LOST) && len > CLUSTER_ID_SIZE)
+		skipped = member_list_decode(bytes + CLUSTER_ID_SIZE, len - CLUSTER_ID_SIZE, group,
+		    &n);
+	if (skipped != 0)
+		skipped += CLUSTER_ID_SIZE;
+	else if (flags == FLAG_REMOVED && len >= sizeof(uint64_t))
+		skipped = sizeof(uint64_t);
+	bytes += skipped;
+	len -= skipped;
+	/* The text is untrusted, so restrict it to printable characters. */
+	snprintf(text, sizeof(text), "member %" PRIu64 " refused the connection: %.*s", id,
+	    (int)MIN(len, 512), (const char *)bytes);
+	for (char *p = text; *p != 0; p++)
+		if ((unsigned char)*p < ' ' || (unsigned char)*p > '~')
+			*p = '?';
+	peers_record_refusal(peers, conn->peer, text);
+	net_stream_close(conn->stream);
+	if (skipped == 0 || conn->peer == NULL)
+		return;
+	if ((flags & FLAG_OTHER_DISK) && peers->events.outranks(id, peers->data))
+		return;
+	if (flags & FLAG_LOST)
+		handle_resync_order(peers, flags, prefix, group, n, text);
+	else if (has_been_member(peers) && !knows_config(peers, bytes_get_u64(prefix)))
+		peers->events.on_removed(text, peers->data);
 }

@@ -1,4 +1,4 @@
-/* Simulated peer handshake. As in src/storage/raft/connections.c, two members
+/* Simulated peer handshake. As in src/storage/raft/handshake.c, two members
  * exchange identities before any Raft message, and validate them with the
  * production check, which detects lost and stale disks.
  *
@@ -131,7 +131,7 @@ reset_node(struct node *node)
 	sim_schedule(node->sim, 0, EVENT_CRASH, node, NULL);
 }
 
-/* Performs the handshake in both directions, as src/storage/raft/connections.c
+/* Performs the handshake in both directions, as src/storage/raft/handshake.c
  * does. A node whose disk is found to be stale is reset. */
 static bool
 exchange_identities(struct node *dialer, struct node *listener)
