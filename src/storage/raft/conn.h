@@ -157,15 +157,8 @@ void peer_set_alt_address(struct peer *peer, const char *address);
 /* Sends this member's status as a ping or a pong. */
 void conn_send_status(struct conn *conn, enum frame_kind kind);
 
-/* Encodes the fixed part of this member's hello to member `to`. */
-void peer_hello_encode(const struct peers *peers, uint64_t to, unsigned char out[PEER_HELLO_SIZE]);
 /* Decodes a hello. Returns false if it is malformed. */
 bool peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hello);
-/* Appends the member list, which a peer needs to resynchronize. */
-void member_list_encode(const struct peers *peers, struct buf *out);
-/* Decodes a member list. Returns the bytes consumed, or 0 if it is malformed. */
-size_t member_list_decode(const unsigned char *bytes, size_t len,
-    struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n);
 /* Sends this member's hello to member `to`. */
 void conn_send_hello(struct conn *conn, enum frame_kind kind, uint64_t to);
 /* Records a refusal and logs it once per distinct reason. */

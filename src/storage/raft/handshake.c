@@ -11,7 +11,8 @@
 
 /* Encoding */
 
-void
+/* Encodes the fixed part of this member's hello to member `to`. */
+static void
 peer_hello_encode(const struct peers *peers, uint64_t to, unsigned char out[PEER_HELLO_SIZE])
 {
 	const struct member *member = peers->member;
@@ -44,6 +45,51 @@ is_address(const char *text)
 	while (*at > ' ' && *at <= '~')
 		at++;
 	return at != text && *at == 0;
+}
+
+/* Appends the member list: a count, then each member's id and NUL-terminated address. */
+static void
+member_list_encode(const struct peers *peers, struct buf *out)
+{
+	unsigned char id[8];
+
+	buf_add_byte(out, (char)(peers->n + 1));
+	bytes_put_u64(id, peers->member->id);
+	buf_add(out, id, sizeof(id));
+	buf_add(out, peers->member->address, strlen(peers->member->address) + 1);
+	for (size_t i = 0; i < peers->n; i++) {
+		const struct cluster_peer *peer = &peers->peers[i]->address;
+
+		bytes_put_u64(id, peer->id);
+		buf_add(out, id, sizeof(id));
+		buf_add(out, peer->address, strlen(peer->address) + 1);
+	}
+}
+
+/* Decodes a member list. Returns the bytes consumed, or 0 if it is malformed. */
+static size_t
+member_list_decode(const unsigned char *bytes, size_t len,
+    struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n)
+{
+	size_t at = 1, n = len == 0 ? 0 : bytes[0];
+
+	if (n == 0 || n > CLUSTER_MEMBERS_MAX)
+		return 0;
+	for (size_t i = 0; i < n; i++) {
+		const unsigned char *end = len - at <= 8 ? NULL :
+							   memchr(bytes + at + 8, 0, len - at - 8);
+		size_t size = end == NULL ? 0 : (size_t)(end - (bytes + at + 8)) + 1;
+
+		if (size == 0 || size > sizeof(out[i].address))
+			return 0;
+		out[i].id = bytes_get_u64(bytes + at);
+		memcpy(out[i].address, bytes + at + 8, size);
+		if (!is_address(out[i].address))
+			return 0;
+		at += 8 + size;
+	}
+	*ret_n = n;
+	return at;
 }
 
 bool
@@ -80,50 +126,6 @@ peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hell
 	memcpy(hello->recent_runs, p + 17, sizeof(hello->recent_runs));
 	hello->conf_index = bytes_get_u64(p + 17 + sizeof(hello->recent_runs));
 	return true;
-}
-
-/* The list is a count, then each member's id and NUL-terminated address. */
-void
-member_list_encode(const struct peers *peers, struct buf *out)
-{
-	unsigned char id[8];
-
-	buf_add_byte(out, (char)(peers->n + 1));
-	bytes_put_u64(id, peers->member->id);
-	buf_add(out, id, sizeof(id));
-	buf_add(out, peers->member->address, strlen(peers->member->address) + 1);
-	for (size_t i = 0; i < peers->n; i++) {
-		const struct cluster_peer *peer = &peers->peers[i]->address;
-
-		bytes_put_u64(id, peer->id);
-		buf_add(out, id, sizeof(id));
-		buf_add(out, peer->address, strlen(peer->address) + 1);
-	}
-}
-
-size_t
-member_list_decode(const unsigned char *bytes, size_t len,
-    struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n)
-{
-	size_t at = 1, n = len == 0 ? 0 : bytes[0];
-
-	if (n == 0 || n > CLUSTER_MEMBERS_MAX)
-		return 0;
-	for (size_t i = 0; i < n; i++) {
-		const unsigned char *end = len - at <= 8 ? NULL :
-							   memchr(bytes + at + 8, 0, len - at - 8);
-		size_t size = end == NULL ? 0 : (size_t)(end - (bytes + at + 8)) + 1;
-
-		if (size == 0 || size > sizeof(out[i].address))
-			return 0;
-		out[i].id = bytes_get_u64(bytes + at);
-		memcpy(out[i].address, bytes + at + 8, size);
-		if (!is_address(out[i].address))
-			return 0;
-		at += 8 + size;
-	}
-	*ret_n = n;
-	return at;
 }
 
 /* Acceptance and refusal */

@@ -4,7 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "storage/raft/config_codec.h"
 #include "storage/raft/internal.h"
 
 /* Watchdog ticks between writes of the acknowledged indexes. */
@@ -187,10 +186,8 @@ bool
 peer_monitor_leads_non_voter(uint64_t id, void *data)
 {
 	struct cluster *cluster = data;
-	const struct raft_server *server = conf_find(&cluster->raft.configuration, id);
 
-	return raft_state(&cluster->raft) == RAFT_LEADER && server != NULL &&
-	    server->role != RAFT_VOTER;
+	return rejoin_leads_non_voter(&cluster->raft, id);
 }
 
 /* Handles a state hash mismatch. If a majority matches this member, the peer

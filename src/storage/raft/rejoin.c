@@ -2,12 +2,21 @@
 #include "storage/raft/rejoin.h"
 
 #include "base/base.h"
+#include "storage/raft/config_codec.h"
 #include "storage/raft/io_shim.h"
 
 raft_id
 rejoin_leader(const struct raft *raft)
 {
 	return raft->state == RAFT_FOLLOWER ? raft->follower_state.current_leader.id : 0;
+}
+
+bool
+rejoin_leads_non_voter(const struct raft *raft, raft_id id)
+{
+	const struct raft_server *server = conf_find(&raft->configuration, id);
+
+	return raft->state == RAFT_LEADER && server != NULL && server->role != RAFT_VOTER;
 }
 
 /* Returns true if enough of the `n` peers have reported their terms. */
@@ -42,13 +51,10 @@ knows_term(struct rejoin *rejoin, const struct rejoin_peer others[], size_t n)
 static bool
 is_voter(const struct raft *raft)
 {
-	const struct raft_configuration *conf = &raft->configuration;
+	const struct raft_server *self = conf_find(&raft->configuration, raft->id);
 
-	for (unsigned i = 0; i < conf->n; i++)
-		if (conf->servers[i].id == raft->id)
-			return conf->servers[i].role == RAFT_VOTER ||
-			    raft->configuration_uncommitted_index != 0;
-	return true;
+	return self == NULL || self->role == RAFT_VOTER ||
+	    raft->configuration_uncommitted_index != 0;
 }
 
 static bool

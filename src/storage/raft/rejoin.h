@@ -58,5 +58,7 @@ bool rejoin_step(struct rejoin *rejoin, const struct raft *raft, const struct re
 bool rejoin_has_past_conf(const struct rejoin *rejoin, const struct raft *raft);
 /* Returns the leader that this follower follows, or 0. */
 raft_id rejoin_leader(const struct raft *raft);
+/* Returns true if this member leads, and member `id` is a spare or a learner. */
+bool rejoin_leads_non_voter(const struct raft *raft, raft_id id);
 /* Returns true if the message must not reach libraft in the current phase. */
 bool rejoin_blocks_message(const struct rejoin *rejoin, const struct raft_message *message);

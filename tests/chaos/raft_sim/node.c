@@ -291,14 +291,6 @@ restore_disk_image(struct node *node)
 	image->in_use = true;
 }
 
-static bool
-leads_non_voter(const struct node *node, const struct node *other)
-{
-	const struct raft_server *server = conf_find(&node->raft.configuration, other->id);
-
-	return node->raft.state == RAFT_LEADER && server != NULL && server->role != RAFT_VOTER;
-}
-
 /* Collects the status of all reachable peers, which members exchange when they
  * connect. */
 static void
@@ -313,7 +305,7 @@ collect_peer_status(struct node *node)
 
 		if (other == node || !other->up)
 			continue;
-		has_news = !peer->leads_non_voter && leads_non_voter(other, node);
+		has_news = !peer->leads_non_voter && rejoin_leads_non_voter(&other->raft, node->id);
 		if ((peer->received && peer->healthy && !has_news) ||
 		    other->paused_until > sim->now || sim->net.cut_until[i][node->i] > sim->now ||
 		    sim->net.cut_until[node->i][i] > sim->now || !sim_peers_connect(node, other))
@@ -321,7 +313,7 @@ collect_peer_status(struct node *node)
 		*peer = (struct rejoin_peer){ .id = other->id,
 			.received = true,
 			.healthy = !other->rejoining,
-			.leads_non_voter = leads_non_voter(other, node),
+			.leads_non_voter = rejoin_leads_non_voter(&other->raft, node->id),
 			.term = shim_durable_term(other->guard),
 			.last_index = raft_last_index((struct raft *)&other->raft) };
 	}
